@@ -1,10 +1,10 @@
 """Scenes of the CLI and the web UI with servers that boot from an image."""
 
 import json
-from argparse import Namespace
 from dataclasses import replace
 
 from cinderbank.cli.cluster import cluster_of
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.lineage import root_disk_id
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.object_cache import to_cached_object
@@ -58,7 +58,7 @@ def a_root_disk_is_listed_repeated_and_deleted(site):
     _cli(site, "schedule --all-volumes --name volumes")
     [row] = json.loads(site.command("get", "volumes", "web-root", "-o", "json").out)["volumes"]
     assert (row["status"], row["policies"]) == ("root disk", ["all"])
-    cluster = cluster_of(Namespace(namespace="team", kubeconfig=None, context=None))
+    cluster = cluster_of(ClusterOptions(namespace="team"))
     lists, form = _lists(site, POLICY, "VolumeBackup"), {"namespace": "team", "volume": root_disk_id(site.web)}
     form |= BackUp(**form).suggestions(cluster, lists)
     BackUp(**form).plan(cluster, lists).start()

@@ -59,8 +59,7 @@ def parse_command(words):
     line = registry.split(words)
     assert line.name not in registry.GROUPS or line.rest in (["--help"], ["--version"]), words
     if line.name not in registry.GROUPS:
-        parser = build_parser(shlex.join(words), None, vars(registry.load(line.name))["options"])
-        parser.allow_abbrev = False
+        parser = build_parser(shlex.join(words), None, registry.load(line.name).declared)
         parser.parse_intermixed_args(line.arguments)
 
 

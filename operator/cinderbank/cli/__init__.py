@@ -6,10 +6,8 @@ import sys
 from collections.abc import Sequence
 
 from cinderbank.cli.dispatch import run
-from cinderbank.cli.exit_codes import LOCAL_FILE, OK, USAGE
+from cinderbank.cli.exit_codes import LOCAL_FILE, OK
 from cinderbank.cli.output import streams
-
-USAGE_ERROR = USAGE
 
 
 def main(argv: Sequence[str] | None = None) -> int:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import argparse
 import secrets
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
+from typing import Self
 
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes, RunOrder
-from cinderbank.cli.backends.select import RUN_OPTIONS, open_backend, request_of
+from cinderbank.cli.backends.options import BackendOptions
+from cinderbank.cli.backends.select import RUN_OPTIONS, choose_backend, open_backend, request_of
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import Pairs
 from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
@@ -41,9 +43,55 @@ class _Sources:
     skipped: dict[str, ObjectProblem] = field(default_factory=dict)
 
 
+@dataclass(frozen=True, kw_only=True)
+class BackupOptions(BackendOptions):
+    volumes: list[str]
+    pvc: list[str]
+    selector: str | None
+    server: list[str]
+    root_disk: bool
+    all_volumes: bool
+    exclude: list[str]
+    tag: Pairs
+    description: str | None
+    full: bool
+    set: Pairs
+
+    @property
+    def has_names(self) -> bool:
+        return bool(self.volumes or self.pvc or self.selector)
+
+    @property
+    def kubernetes_flags(self) -> dict[str, object]:
+        return {"--pvc": self.pvc, **super().kubernetes_flags}
+
+    @property
+    def selects_pvcs(self) -> bool:
+        return bool(self.selector)
+
+    @property
+    def set_identity(self) -> list[object]:
+        """Local run records store these, so their order must not change."""
+        return [self.server, self.tag, self.description, self.full, self.set]
+
+    @property
+    def covers_project(self) -> bool:
+        return self.all_volumes
+
+    def checked(self) -> Self:
+        if self.all_volumes and self.has_names:
+            raise InvalidSpec("specify --all-volumes or names, not both")
+        if self.exclude and not (self.all_volumes or self.server):
+            raise InvalidSpec("--exclude needs --all-volumes or --server")
+        if self.root_disk and not self.server:
+            raise InvalidSpec("--root-disk needs --server")
+        return choose_backend(self)
+
+
 @options(
+    BackupOptions,
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume"),
-    list_option("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
+    list_option("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)"),
     Option("-l", "--selector", metavar="LABELS", help="back up the bound PVCs with these labels, such as app=db"),
     list_option(
         "--server",
@@ -57,7 +105,6 @@ class _Sources:
     ),
     Option(
         "--all-volumes",
-        was="--all",
         action="store_true",
         help="back up every volume of the project; with --server, each that is not in the set of a server",
     ),
@@ -72,7 +119,7 @@ class _Sources:
     CONFIRMATION,
     *RUN_OPTIONS,
 )
-def backup(arguments: argparse.Namespace) -> int:
+def backup(arguments: BackupOptions) -> int:
     """Back up volumes, PVCs or servers, even while they are in use.
 
     The command creates one VolumeBackup for each volume. Backups are incremental by
@@ -85,21 +132,14 @@ def backup(arguments: argparse.Namespace) -> int:
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
       cinderbank backup --all-volumes --server '*' --root-disk --bank bank.yaml
     """
-    has_names = arguments.volumes or arguments.claim or arguments.selector
-    if arguments.all and has_names:
-        raise InvalidSpec("specify --all-volumes or names, not both")
-    if arguments.exclude and not (arguments.all or arguments.server):
-        raise InvalidSpec("--exclude needs --all-volumes or --server")
-    if vars(arguments).get("root_disk") and not arguments.server:
-        raise InvalidSpec("--root-disk needs --server")
     with open_backend(arguments) as backend:
         unusable: dict[str, ObjectProblem] = {}
         if arguments.selector is not None:
             selected, unusable = _selected_pvcs(backend, arguments.selector)
-            arguments.claim = [*arguments.claim, *selected]
+            arguments = replace(arguments, pvc=[*arguments.pvc, *selected])
         request, bank, credentials = request_of(UserBackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
-        if not (has_names or arguments.all or arguments.server):
+        if not (arguments.has_names or arguments.all_volumes or arguments.server):
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
         sources = _find_sources(backend, arguments)
@@ -107,7 +147,7 @@ def backup(arguments: argparse.Namespace) -> int:
         skipped = sources.skipped | unusable
         for label, fields in sources.of_servers.items():
             specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
-        if arguments.all:
+        if arguments.all_volumes:
             specs |= {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
         problems = {label: it for label, it in lookup.problems.items() if not _is_resumable(backend, specs[label])}
         has_work = specs or backend.has_interrupted_runs()
@@ -126,19 +166,19 @@ def backup(arguments: argparse.Namespace) -> int:
         orders = []
         for label, spec in specs.items():
             name = lookup.volumes[label].name if label in lookup.volumes else ""
-            body = new_object(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)
+            body = new_object(VOLUME_BACKUP, (arguments.all_volumes and name) or label, spec, name)
             is_batch = len(members) > 1 and label in members and not backend.is_local
             orders.append(RunOrder(spec, deep_merge(batch, body) if is_batch else body))
         return backend.start_backups(orders, skipped) or (FAILED if skipped else OK)
 
 
-def _find_sources(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+def _find_sources(backend: Backend, arguments: BackupOptions) -> _Sources:
     if not arguments.server:
         return _Sources(_look_up_sources(backend, arguments))
-    return _plan_project(backend, arguments) if arguments.all else _plan_servers(backend, arguments)
+    return _plan_project(backend, arguments) if arguments.all_volumes else _plan_servers(backend, arguments)
 
 
-def _plan_project(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+def _plan_project(backend: Backend, arguments: BackupOptions) -> _Sources:
     """Divide the project into the sets of servers and single volumes. Raises InvalidSpec if it has neither."""
     from cinderbank.cli.server_backups import plan_project  # its SDK takes a second to load
 
@@ -149,7 +189,7 @@ def _plan_project(backend: Backend, arguments: argparse.Namespace) -> _Sources:
         cloud,
         project.volumes,
         Exclusion(arguments.exclude),
-        root_disk=bool(vars(arguments).get("root_disk")),
+        root_disk=arguments.root_disk,
         needs_named=not backend.is_local,
     )
     if not (plan.backups or plan.singles or plan.errors or backend.has_interrupted_runs()):
@@ -159,20 +199,19 @@ def _plan_project(backend: Backend, arguments: argparse.Namespace) -> _Sources:
     return _Sources(lookup, plan.backups, skipped)
 
 
-def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+def _plan_servers(backend: Backend, arguments: BackupOptions) -> _Sources:
     """Plan the sets of the servers, and look up the other names. Raise if a mistake leaves nothing to do."""
     from cinderbank.cli.server_backups import plan_servers  # its SDK takes a second to load
 
-    root_disk = bool(vars(arguments).get("root_disk"))
     plan = plan_servers(
         arguments.server,
         backend.cloud(),
-        root_disk=root_disk,
+        root_disk=arguments.root_disk,
         needs_named=not backend.is_local,
         excluded=arguments.exclude,
     )
     is_cell_down = any(isinstance(each, Unavailable) for each in plan.errors.values())
-    if not (plan.backups or is_cell_down or arguments.volumes or arguments.claim or backend.has_interrupted_runs()):
+    if not (plan.backups or is_cell_down or arguments.volumes or arguments.pvc or backend.has_interrupted_runs()):
         raise next(iter(plan.errors.values()))
     skipped = _report_skipped(plan.errors, "is not backed up")
     return _Sources(_look_up_sources(backend, arguments), plan.backups, skipped)
@@ -191,9 +230,9 @@ def _report_skipped(errors: Mapping[str, CinderbankError], consequence: str) -> 
     return problems
 
 
-def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeLookup:
+def _look_up_sources(backend: Backend, arguments: BackupOptions) -> VolumeLookup:
     """Look up the volumes and PVCs to back up. The results are keyed by the labels of their specs."""
-    if arguments.all:
+    if arguments.all_volumes:
         project = backend.project()
         return VolumeLookup(project, _select_all_volumes(project, arguments.exclude), {})
     if any(path.removeprefix("spec.").startswith(("source", "backupID", "cloudCred")) for path, _ in arguments.set):
@@ -202,7 +241,7 @@ def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeL
         lookup = find_volumes(backend, "backup", arguments.volumes)
     else:
         lookup = VolumeLookup(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
-    for name in backend.missing_claims(arguments.claim):
+    for name in backend.missing_claims(arguments.pvc):
         text = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
         lookup.problems[f"claim/{name}"] = ObjectProblem("ClaimNotFound", text, "", "`kubectl get pvc` lists the PVCs.")
     return lookup
@@ -224,7 +263,7 @@ def _is_resumable(backend: Backend, spec: Raw) -> bool:
 
 
 def _print_plan(
-    specs: Mapping[str, Raw], lookup: VolumeLookup, problems: Mapping[str, ObjectProblem], arguments: argparse.Namespace
+    specs: Mapping[str, Raw], lookup: VolumeLookup, problems: Mapping[str, ObjectProblem], arguments: BackupOptions
 ) -> int:
     rows = [_plan_row(label, lookup.volumes.get(label), spec) for label, spec in specs.items() if label not in problems]
     clouds = [lookup.project.whereabouts] if lookup.project else []

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank import layout
@@ -15,6 +15,7 @@ from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, argument_type
+from cinderbank.cli.option_types import BankOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.streams import cleanup_on_termination
 from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
@@ -49,8 +50,15 @@ _MESSAGE_REWRITES = (
 """Translates the VolumeRestore fields in the messages of a backup search into CLI terms."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class LookupOptions(BankOptions):
+    as_of: datetime | None
+    site: str | None
+    bucket_time: datetime | None
+
+
 @contextmanager
-def open_named_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
+def open_named_backup(given: str, arguments: LookupOptions) -> Iterator[tuple[StoredBank, BackupReader]]:
     """Yield the bank and a reader of the backup that `given` selects, and name it on stderr. SIGTERM and SIGHUP raise
     SystemExit in the block, so that the pin is deleted. Raises InvalidSpec, SourceGone, and the bank's errors."""
     location, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
@@ -65,8 +73,8 @@ def open_named_backup(given: str, arguments: argparse.Namespace) -> Iterator[tup
             location, site, given = from_cluster.resolve_backup(location, given)
     elif given.startswith(OBJECT_PREFIXES):
         raise InvalidSpec(f"{given} needs a cluster; without one, specify the volume or the backup ID")
-    with cleanup_on_termination(), open_bank(location, writes=True, at=arguments.at) as bank:
-        if may_be_copy:
+    with cleanup_on_termination(), open_bank(location, writes=True, at=arguments.bucket_time) as bank:
+        if may_be_copy and site:
             given = newest_copy(bank.store, site, BackupId(given))
         elif not layout.is_backup_id(given):
             site, given = newest_backup(bank, given, namespace, site, arguments.as_of)

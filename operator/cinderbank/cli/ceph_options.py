@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.ceph.credentials import CephFiles
 from cinderbank.cli.command import Option, list_option
+from cinderbank.cli.option_types import CommandOptions, first_given
 from cinderbank.errors import InvalidSpec
 
 _CONF, _DEFAULT_POOL = Path("/etc/ceph/ceph.conf"), "volumes"
@@ -22,15 +24,28 @@ CEPH = (
 )
 
 
-def first_ceph_option(arguments: argparse.Namespace) -> str | None:
-    return next((each.names[0] for each in CEPH if vars(arguments).get(each.attribute)), None)
+@dataclass(frozen=True, kw_only=True)
+class CephOptions(CommandOptions):
+    ceph_keyring: Path | None = None
+    ceph_conf: Path | None = None
+    ceph_pool: Sequence[str] = ()
 
 
-def ceph_pools(arguments: argparse.Namespace) -> list[str]:
+def first_ceph_option(arguments: CephOptions) -> str | None:
+    return first_given(
+        {
+            "--ceph-keyring": arguments.ceph_keyring,
+            "--ceph-conf": arguments.ceph_conf,
+            "--ceph-pool": arguments.ceph_pool,
+        }
+    )
+
+
+def ceph_pools(arguments: CephOptions) -> list[str]:
     return list(dict.fromkeys(arguments.ceph_pool or [_DEFAULT_POOL]))
 
 
-def ceph_files(arguments: argparse.Namespace) -> CephFiles | None:
+def ceph_files(arguments: CephOptions) -> CephFiles | None:
     """Return the paths and pools from the Ceph options, or None without any. Reads no file. Raises InvalidSpec."""
     if not (option := first_ceph_option(arguments)):
         return None

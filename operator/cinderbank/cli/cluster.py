@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import shutil
 import sys
 import textwrap
@@ -12,6 +11,7 @@ from typing import TextIO
 
 from cinderbank.cli import kube_context
 from cinderbank.cli.command import Option, pair_option
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import clean
 from cinderbank.cli.suggestions import COMMAND, complete_commands, shell_line
 from cinderbank.client.advice import ObjectProblem
@@ -34,7 +34,7 @@ SET = pair_option("--set", "FIELD=VALUE", "set any field of the spec, or remove 
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")
 
 
-def cluster_of(arguments: argparse.Namespace) -> Cluster:
+def cluster_of(arguments: ClusterOptions) -> Cluster:
     """Connect to the cluster and namespace that the options select. Raises InvalidSpec if there is no kubeconfig."""
     try:
         api, namespace = kube_context.connect(arguments.kubeconfig, arguments.context)
@@ -45,7 +45,7 @@ def cluster_of(arguments: argparse.Namespace) -> Cluster:
     return Cluster(api, arguments.namespace or namespace)
 
 
-def suggest(arguments: argparse.Namespace, *words: str) -> str:
+def suggest(arguments: ClusterOptions, *words: str) -> str:
     """Return a `cinderbank` command in backticks, for the same bank, cluster and namespace as the current one."""
     return complete_commands(f"`{shell_line(['cinderbank', *words])}`", arguments)
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
 from cinderbank.api.cluster_backup_bank import CLUSTER_BACKUP_BANK, MAX_LISTED_ENTRIES
@@ -13,6 +12,7 @@ from cinderbank.api.view import ClusterBackupBank
 from cinderbank.cli.cluster import cluster_of, print_labeled, problem_lines
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import STALE_CELLS, cell_of
+from cinderbank.cli.option_types import ClusterOptions, OutputOptions
 from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.protection_report import LABEL_WIDTH, Line, not_protected_lines, print_retained, recreated_lines
 from cinderbank.client.cluster import Cluster, title
@@ -26,16 +26,23 @@ from cinderbank.kube.objects import Raw
 CLUSTER_BANK_WORDS = ("cbank", "cbanks", "clusterbackupbank", "clusterbackupbanks")
 
 
-def show_cluster_banks(names: set[str], arguments: argparse.Namespace, *, describes: bool = False) -> int:
+@dataclass(frozen=True, kw_only=True)
+class ShowOptions(ClusterOptions, OutputOptions):
+    """The options of a command that shows objects."""
+
+
+def show_cluster_banks(
+    names: set[str], arguments: ShowOptions, *, selector: str = "", only_problems: bool = False, describes: bool = False
+) -> int:
     """Print the ClusterBackupBanks with these names, by default all. Raises SourceGone, Forbidden."""
     cluster = cluster_of(arguments)
-    listed = cluster.all(CLUSTER_BACKUP_BANK.kind, "" if describes else arguments.selector)
+    listed = cluster.all(CLUSTER_BACKUP_BANK.kind, selector)
     found = [raw for raw in listed if not names or raw["metadata"]["name"] in names]
     if missing := names - {raw["metadata"]["name"] for raw in found}:
         raise SourceGone(f"no ClusterBackupBank matches {', '.join(sorted(missing))}")
     if found:
         warn_if_operator_is_down(cluster)
-    found = [raw for raw in found if describes or not arguments.problems or cluster_bank_problems(raw)]
+    found = [raw for raw in found if not only_problems or cluster_bank_problems(raw)]
     if arguments.output == "json":
         described = [
             {"object": raw, "problems": [*map(asdict, cluster_bank_problems(raw))], "next": "", "events": []}

@@ -1,13 +1,12 @@
 """Declares and parses the options of commands, and converts their errors to exit codes.
 
-A command is a function with the decorator `options`. It gets the parsed arguments and returns its exit code; its
-docstring is the text of --help. Results go to stdout, everything else to stderr.
+A command is a function with the decorator `options`. It gets its typed options (option_types.py) and returns its exit
+code; its docstring is the text of --help. Results go to stdout, everything else to stderr.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import re
 import shlex
 import sys
@@ -15,17 +14,17 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta
 from inspect import getdoc
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, Generic, NoReturn, TypeVar
 
-from cinderbank.cli import abbreviations, option_groups
+from cinderbank.cli import option_groups
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_place
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
+from cinderbank.cli.option_types import ClusterOptions, CommandOptions
 from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.durations import DURATION_EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
 
-CommandFunction = Callable[[argparse.Namespace], int]
-F = TypeVar("F", bound=CommandFunction)
+Options = TypeVar("Options", bound=CommandOptions)
 T = TypeVar("T")
 
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)
@@ -34,41 +33,26 @@ _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNOR
 class Option:
     """A command-line option. `names` and `how` are the arguments of `ArgumentParser.add_argument`.
 
-    An option with a `variable` is required, unless that environment variable has its value. One with a `successor` is
-    deprecated: it works, and prints a warning that ends with that text. `resolve` gets its value and all arguments, and
-    returns what the command sees. `words` are offered by completion.
-
-    `was` is the original name of a renamed option. That name and its abbreviations work without a warning, and it
-    remains the name in the parsed arguments.
+    `resolve` gets the option's value and the cluster options, and returns what the command sees. `words` are offered by
+    completion.
     """
 
     def __init__(
         self,
         *names: str,
-        was: str = "",
-        variable: str = "",
-        successor: str = "",
-        resolve: Callable[[Any, argparse.Namespace], object] | None = None,
+        resolve: Callable[[Any, ClusterOptions], object] | None = None,
         words: Sequence[str] = (),
         **how: Any,
     ) -> None:
-        self.names, self.variable, self.successor, self.how = names, variable, successor, how
-        self.resolve, self.words = resolve, words
-        self.was = was
-        if was:
-            self.names += (was,)
-            how["dest"] = was.lstrip("-").replace("-", "_")
-        if successor:
-            how["help"] = f"{how['help']} (deprecated; {successor})"
+        self.names = names
+        self.resolve = resolve
+        self.words = words
+        self.how = how
 
     @property
     def attribute(self) -> str:
-        """The option's name in the parsed arguments."""
+        """The option's name in the typed options."""
         return str(self.how.get("dest") or max(self.names, key=len).lstrip("-").replace("-", "_"))
-
-    @property
-    def current_names(self) -> list[str]:
-        return [name for name in self.names if name != self.was]
 
     @property
     def is_positional(self) -> bool:
@@ -76,35 +60,40 @@ class Option:
 
     @property
     def synopsis(self) -> str:
-        """The current names and the value, such as `-l, --selector LABELS` or `[VOLUME ...]`."""
+        """The names and the value, such as `-l, --selector LABELS` or `[VOLUME ...]`."""
         value = self.how.get("metavar") or self.names[-1].lstrip("-").upper()
         if self.is_positional:
             forms = {"?": f"[{value}]", "*": f"[{value} ...]", "+": f"{value} ..."}
             return forms.get(self.how.get("nargs", ""), value)
-        names = ", ".join(self.current_names)
+        names = ", ".join(self.names)
         return names if self.how.get("action") == "store_true" else f"{names} {value}"
 
     @property
     def is_hidden(self) -> bool:
         return self.how.get("help") == argparse.SUPPRESS
 
-    @property
-    def is_offered(self) -> bool:
-        return not self.successor and not self.is_hidden
+
+class Command(Generic[Options]):
+    """A function, the dataclass of its options, and their declarations."""
+
+    def __init__(
+        self, run: Callable[[Options], int], kind: type[Options], declared: Sequence[Option | Sequence[Option]]
+    ) -> None:
+        self.run = run
+        self.kind = kind
+        self.declared = declared
+        self.description = getdoc(run) or ""
 
 
-def options(*declared: Option | Sequence[Option]) -> Callable[[F], F]:
+def options(
+    kind: type[Options], *declared: Option | Sequence[Option]
+) -> Callable[[Callable[[Options], int]], Command[Options]]:
     """Return a decorator that declares the options of a command. Options in a list are mutually exclusive."""
-
-    def decorate(function: F) -> F:
-        vars(function)["options"] = declared
-        return function
-
-    return decorate
+    return lambda run: Command(run, kind, declared)
 
 
-def options_of(function: CommandFunction) -> list[Option]:
-    return flatten_options(vars(function)["options"])
+def options_of(command: Command[Any]) -> list[Option]:
+    return flatten_options(command.declared)
 
 
 def flatten_options(declared: Iterable[Option | Sequence[Option]]) -> list[Option]:
@@ -118,10 +107,8 @@ def group_options(command: str, declared: Sequence[Option]) -> dict[str, list[Op
     groups = {"Positional arguments": [each for each in visible if each.is_positional]}
     groups |= {heading: [] for heading in option_groups.headings_of(command)}
     for option in flags:
-        if option.successor:
-            heading = option_groups.OLD_SPELLINGS
-        elif len(flags) > option_groups.MAX_UNGROUPED:
-            heading = option_groups.heading_of(command, option.current_names)
+        if len(flags) > option_groups.MAX_UNGROUPED:
+            heading = option_groups.heading_of(command, option.names)
         else:
             heading = option_groups.GENERAL
         groups[heading].append(option)
@@ -136,15 +123,14 @@ class Parser(argparse.ArgumentParser):
 
 
 class _GroupedHelpParser(Parser):
-    """A parser whose help has a short usage line, groups of options, and the old spellings last."""
+    """A parser whose help has a short usage line and groups of options."""
 
     def __init__(self, program: str, description: str | None, declared: Sequence[Option]) -> None:
-        super().__init__(prog=program, description=description)
+        super().__init__(prog=program, description=description, allow_abbrev=False)
         self._declared = declared
 
     def format_help(self) -> str:
-        # argparse lists all names of an option together, and mutually exclusive options in one group.
-        # So a second parser, which never parses, lays out the help.
+        # argparse lists mutually exclusive options in one group. So a second parser, which never parses, lays out the help.
         layout = argparse.ArgumentParser(
             usage=self.usage or self._short_usage(),
             description=self.description,
@@ -157,12 +143,8 @@ class _GroupedHelpParser(Parser):
         for heading, members in group_options(command, self._declared).items():
             sections[heading] = layout.add_argument_group(heading.lower())  # as argparse writes its own headings
             for option in members:
-                sections[heading].add_argument(*option.current_names, **option.how)
+                sections[heading].add_argument(*option.names, **option.how)
         sections[option_groups.GENERAL].add_argument("-h", "--help", action="help", help="show this help")
-        for option in self._declared:
-            if option.was:
-                text = f"same as {option.current_names[-1]}"
-                sections[option_groups.OLD_SPELLINGS].add_argument(option.was, action="store_true", help=text)
         return layout.format_help()
 
     def _short_usage(self) -> str:
@@ -183,30 +165,26 @@ def build_parser(program: str, description: str | None, declared: Sequence[Optio
     return parser
 
 
-def expand_abbreviations(command: str, declared: Sequence[Option | Sequence[Option]], argv: Sequence[str]) -> list[str]:
-    original = [name for each in flatten_options(declared) for name in ((each.was,) if each.was else each.names)]
-    return abbreviations.expand(command, original, argv)
-
-
-def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argparse.Namespace:
-    """Parse the arguments of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
-    parser = build_parser(f"cinderbank {command}", getdoc(function), vars(function)["options"])
-    words = expand_abbreviations(command, options_of(function), words)
-    _refuse_unquoted_time(parser, options_of(function), words)
+def parse(name: str, command: Command[Options], words: Sequence[str]) -> Options:
+    """Return the typed options of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
+    parser = build_parser(f"cinderbank {name}", command.description, command.declared)
+    _refuse_unquoted_time(parser, options_of(command), words)
     parsed = parser.parse_intermixed_args(words)
-    for option in options_of(function):
-        name, value = option.attribute, getattr(parsed, option.attribute)
-        if option.variable and value is None:
-            if not (given := os.environ.get(option.variable)):
-                parser.error(
-                    f"no {name} is specified. Use {option.names[0]} {option.how['metavar']}, or set {option.variable}"
-                )
-            setattr(parsed, name, option.how["type"](given))
+    values = vars(parsed)
+    for option in options_of(command):
         if option.resolve:
-            setattr(parsed, name, option.resolve(value, parsed))
-        if option.successor and value != parser.get_default(name):
-            warn_deprecated(command, option.names[0], option.successor)
-    return parsed
+            values[option.attribute] = option.resolve(values[option.attribute], _cluster_options_in(parsed))
+    return command.kind(**values)
+
+
+def parse_cluster_options(words: Sequence[str]) -> ClusterOptions:
+    """Return the cluster options of a command line that may be incomplete."""
+    parsed, _ = build_parser("cinderbank", "", CLUSTER).parse_known_args(words)
+    return _cluster_options_in(parsed)
+
+
+def _cluster_options_in(parsed: argparse.Namespace) -> ClusterOptions:
+    return ClusterOptions(namespace=parsed.namespace, context=parsed.context, kubeconfig=parsed.kubeconfig)
 
 
 def _refuse_unquoted_time(parser: Parser, declared: Sequence[Option], words: Sequence[str]) -> None:
@@ -219,10 +197,6 @@ def _refuse_unquoted_time(parser: Parser, declared: Sequence[Option], words: Seq
         parts = [value, *words[index + 1 : index + 2]] if has_value else words[index + 1 : index + 3]
         if len(parts) == 2 and _TIME_OF_DAY.fullmatch(parts[1]):
             parser.error(f"a time with a space needs quotes: {name} {shlex.quote(' '.join(parts))}")
-
-
-def warn_deprecated(command: str, what: str, successor: str) -> None:
-    print(f"cinderbank {command}: warning: {what} is deprecated; {successor}", file=sys.stderr)
 
 
 def run_reporting_errors(command: str, work: Callable[[], int]) -> int:
@@ -280,6 +254,20 @@ def argument_type(read: Callable[[str], T]) -> Callable[[str], T]:
     return convert
 
 
+def keeping_text(read: Callable[[str], object]) -> type[argparse.Action]:
+    """Return an action that stores what `read` makes of the value, and in ATTRIBUTE_text the value as it was typed."""
+
+    class KeepText(argparse.Action):
+        def __call__(self, parser: object, parsed: argparse.Namespace, text: object, flag: object = None) -> None:
+            try:
+                setattr(parsed, self.dest, read(str(text)))
+            except CinderbankError as error:
+                raise argparse.ArgumentError(self, error.message) from None
+            setattr(parsed, f"{self.dest}_text", text)
+
+    return KeepText
+
+
 def parse_pair(given: str) -> tuple[str, str]:
     name, equals, value = given.partition("=")
     if not name or not equals:
@@ -291,8 +279,8 @@ def pair_option(name: str, metavar: str, text: str) -> Option:
     return Option(name, type=parse_pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
-def list_option(name: str, text: str, metavar: str = "NAME", *, was: str = "") -> Option:
-    return Option(name, was=was, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+def list_option(name: str, text: str, metavar: str = "NAME") -> Option:
+    return Option(name, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
 # Options that many commands have.
@@ -324,11 +312,7 @@ BANK = Option(
 BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)
 
 CLOUDS_FILE = Option(
-    "--clouds-file",
-    was="--clouds",
-    type=Path,
-    metavar="FILE",
-    help="path of clouds.yaml (default: the standard locations)",
+    "--clouds-file", type=Path, metavar="FILE", help="path of clouds.yaml (default: the standard locations)"
 )
 
 DRY_RUN = Option("--dry-run", action="store_true", help="show what would be done, without doing it")

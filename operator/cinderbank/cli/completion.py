@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import argparse
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from cinderbank.cli import registry
-from cinderbank.cli.command import CLUSTER, Option, build_parser, flatten_options, options
+from cinderbank.cli.command import Option, flatten_options, options, parse_cluster_options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.help_cache import cached_help
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import CinderbankError
 
@@ -28,8 +29,13 @@ _SAFE_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 """Names with other characters are not offered: they may come from a bank, and Bash inserts them without quotes."""
 
 
-@options(Option("shell", choices=tuple(SCRIPTS), help="the shell"))
-def completion(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class CompletionOptions(CommandOptions):
+    shell: str
+
+
+@options(CompletionOptions, Option("shell", choices=tuple(SCRIPTS), help="the shell"))
+def completion(arguments: CompletionOptions) -> int:
     """Print a script that completes commands, options and names in a shell.
 
     Examples:
@@ -73,13 +79,12 @@ def _list_candidates(before: list[str], last: str) -> Iterable[str]:
     if line.name in registry.GROUPS:
         if registry.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
             return ()
-        names = (name.rpartition(" ") for name in registry.COMMANDS if name not in registry.DEPRECATED)
-        commands = [word for group, _, word in names if group == line.name]
-        return _without_aliases(commands, {alias.split()[-1] for alias in registry.ALIASES}, last)
-    declared = [each for each in flatten_options(cached_help(line.name).options) if each.is_offered]
+        names = (name.rpartition(" ") for name in registry.COMMANDS)
+        return [word for group, _, word in names if group == line.name]
+    declared = [each for each in flatten_options(cached_help(line.name).options) if not each.is_hidden]
     by_name = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
-        return _without_aliases(by_name, {each.was for each in declared}, last)
+        return by_name
     option = by_name.get(before[-1]) if before[-1].startswith("-") else None
     if option is None or option.how.get("action") == "store_true":
         option = next((each for word, each in by_name.items() if not word.startswith("-")), Option(""))
@@ -90,18 +95,13 @@ def _list_candidates(before: list[str], last: str) -> Iterable[str]:
     return _names_in_cluster(option.names[-1], line.arguments)
 
 
-def _without_aliases(words: Collection[str], aliases: Collection[str], typed: str) -> Collection[str]:
-    """Return the matching words without aliases, unless one is typed in full. If none remains, return all words."""
-    return [each for each in words if each.startswith(typed) and (each not in aliases or each == typed)] or words
-
-
 def _names_in_cluster(option: str, words: list[str]) -> Iterable[str]:
     # These are slow to import, and most completions do not need them.
     from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
     from cinderbank.cli.cluster import cluster_of
     from cinderbank.client.cluster import KIND_WORDS, KINDS, title
 
-    cluster = cluster_of(build_parser("cinderbank", "", CLUSTER).parse_known_args(words)[0])
+    cluster = cluster_of(parse_cluster_options(words))
     if option == "objects":
         return [title(raw) for kind in KIND_WORDS if kind != KINDS["point"] for raw in cluster.all_if_served(kind)]
     if option == "--bank":

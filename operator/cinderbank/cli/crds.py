@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.api.crds import HEADER, render_crds
@@ -12,6 +12,7 @@ from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.help_cache import FILE
 from cinderbank.cli.help_cache import render as render_words
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.reference import commands_reference
 from cinderbank.config import render_settings_reference
@@ -22,13 +23,20 @@ def _tree_option(name: str, text: str) -> Option:
     return Option(name, metavar="TREE", nargs="?", const=Path(), type=Path, help=f"{text} (default: .)")
 
 
+@dataclass(frozen=True, kw_only=True)
+class CrdsOptions(CommandOptions):
+    write: Path | None
+    check: Path | None
+
+
 @options(
+    CrdsOptions,
     [
         _tree_option("--write", "write crds/, their copy in deploy/, docs/reference/ and the help of that tree"),
         _tree_option("--check", "exit with 1 when one of these files would change"),
-    ]
+    ],
 )
-def crds(arguments: argparse.Namespace) -> int:
+def crds(arguments: CrdsOptions) -> int:
     """Print the CustomResourceDefinitions.
 
     Examples:

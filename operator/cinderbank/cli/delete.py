@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
@@ -16,6 +16,7 @@ from cinderbank.cli.cluster import cluster_of, print_labeled, problem_lines, sug
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.object_lookup import names_of, needs_attention
+from cinderbank.cli.option_types import BankNameOptions, ConfirmOptions, OutputOptions
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.client.advice import find_problems
@@ -29,7 +30,16 @@ from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, 
 DEFAULT_TIMEOUT_SECONDS = 300.0
 
 
+@dataclass(frozen=True, kw_only=True)
+class DeleteOptions(BankNameOptions, ConfirmOptions, OutputOptions):
+    objects: list[str]
+    all_backups: bool
+    keep_data: bool
+    timeout: float | None
+
+
 @options(
+    DeleteOptions,
     Option(
         "objects",
         nargs="+",
@@ -38,7 +48,6 @@ DEFAULT_TIMEOUT_SECONDS = 300.0
     ),
     Option(
         "--all-backups",
-        was="--all",
         action="store_true",
         help="treat the arguments as volumes or PVCs, and delete all their backups from this site and namespace",
     ),
@@ -49,7 +58,7 @@ DEFAULT_TIMEOUT_SECONDS = 300.0
     *CLUSTER,
     OUTPUT,
 )
-def delete(arguments: argparse.Namespace) -> int:
+def delete(arguments: DeleteOptions) -> int:
     """Delete backups with their data in the bank, or delete other objects.
 
     The command shows what will be deleted and what will remain, and asks for
@@ -81,7 +90,7 @@ def delete(arguments: argparse.Namespace) -> int:
     return _delete_and_wait(cluster, deletions, arguments)
 
 
-def _delete_and_wait(cluster: Cluster, deletions: Sequence[DeletionPlan], arguments: argparse.Namespace) -> int:
+def _delete_and_wait(cluster: Cluster, deletions: Sequence[DeletionPlan], arguments: DeleteOptions) -> int:
     pending, refused = [], []
 
     def on_refused(deletion: DeletionPlan, reason: str) -> None:
@@ -105,19 +114,19 @@ def _delete_and_wait(cluster: Cluster, deletions: Sequence[DeletionPlan], argume
     return _report(deletions, [*refused, *(it.deletion for it in pending)], code, arguments)
 
 
-def _find_objects(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
+def _find_objects(cluster: Cluster, arguments: DeleteOptions) -> list[Raw]:
     names = arguments.objects
-    if len(names) > 1 and names[0].lower() in KINDS and not arguments.all:
+    if len(names) > 1 and names[0].lower() in KINDS and not arguments.all_backups:
         names = [name if is_backup_id(name) else f"{names[0]}/{name}" for name in names[1:]]
     ids = set(filter(is_backup_id, names))
-    if arguments.all or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
+    if arguments.all_backups or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
         for bank in list(cluster.all(BACKUP_BANK)):
             if arguments.bank in (None, bank["metadata"]["name"]):
                 for each in sync_and_wait(cluster, bank).warnings:
                     say(f"Warning: {each.message}")
     found = []
     for given in names:
-        if arguments.all or is_backup_id(given):
+        if arguments.all_backups or is_backup_id(given):
             found += _find_backups(cluster, given, arguments)
             continue
         kind, name = split_kind_name(given)
@@ -139,7 +148,7 @@ def _volume_names(raw: Raw) -> set[str]:
     return names_of(raw) - ({raw["metadata"]["name"]} - {point.name if point else ""})
 
 
-def _find_backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
+def _find_backups(cluster: Cluster, given: str, arguments: DeleteOptions) -> list[Raw]:
     """Return one object for each matching backup, preferably its VolumeBackup. Raises SourceGone, InvalidSpec."""
     specs = {bank.metadata.name: bank.spec for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
     sites = {name: spec.site for name, spec in specs.items()}
@@ -153,7 +162,7 @@ def _find_backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -
             bank, backup_id = point.spec.bank_ref.name, point.spec.backup_id
             # Other namespaces may have the same site, and PVCs of the same names.
             is_own = sites.get(bank) == point.spec.site and namespace_of(point) in ("", cluster.namespace)
-        matches = backup_id == given or (arguments.all and is_own and given in _volume_names(raw))
+        matches = backup_id == given or (arguments.all_backups and is_own and given in _volume_names(raw))
         if matches and arguments.bank in (None, bank):
             found.setdefault((bank, backup_id), raw)
     if not found:
@@ -170,7 +179,7 @@ def _find_backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -
 
 
 def _report(
-    deletions: Sequence[DeletionPlan], kept: Sequence[DeletionPlan], code: int, arguments: argparse.Namespace
+    deletions: Sequence[DeletionPlan], kept: Sequence[DeletionPlan], code: int, arguments: DeleteOptions
 ) -> int:
     rows = [{"name": title(each.raw), "effect": each.effect, "deleted": each not in kept} for each in deletions]
     if arguments.output == "json":

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import format_binary_size
@@ -20,7 +19,7 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
-from cinderbank.cli.cluster_banks import CLUSTER_BANK_WORDS, show_cluster_banks
+from cinderbank.cli.cluster_banks import CLUSTER_BANK_WORDS, ShowOptions, show_cluster_banks
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, find_objects, format_age, next_step_for
@@ -41,8 +40,13 @@ from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
 from cinderbank.time_format import format_time
 
 
-@options(OBJECTS, *CLUSTER, OUTPUT)
-def describe(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class DescribeOptions(ShowOptions):
+    objects: list[str]
+
+
+@options(DescribeOptions, OBJECTS, *CLUSTER, OUTPUT)
+def describe(arguments: DescribeOptions) -> int:
     """Show the state of an object, why it is waiting or has failed, and what to do.
 
     A volume name selects the newest backup or restore of that volume.

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
 from cinderbank.cli import kube_context, registry
-from cinderbank.cli.command import build_parser, expand_abbreviations, parse, run_reporting_errors, warn_deprecated
+from cinderbank.cli.command import DRY_RUN, build_parser, options_of, parse, run_reporting_errors
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output import streams
@@ -23,15 +22,17 @@ def run(words: Sequence[str]) -> int:
         case "", ["__complete", *typed]:
             from cinderbank.cli.completion import complete
 
-            return complete([*line.early.get("", ()), *typed])
+            return complete([*line.early, *typed])
         case "", ["--version", *_]:
             return run(["version"])
         case name, rest if name in registry.GROUPS:
-            return _list_commands(name, rest[0] if rest else "")
+            if rest and rest[0] not in ("-h", "--help", "help"):
+                return _refuse_unknown_command(name, rest[0])
+            return _list_commands(name, is_asked=bool(rest))
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
             description, declared = cached_help(name)
             parser = build_parser(f"cinderbank {name}", description, declared)
-            parser.parse_known_args(expand_abbreviations(name, declared, line.arguments))
+            parser.parse_known_args(line.arguments)
     if line.name in registry.SERVICES:
         with streams.require_stdout():
             return _parse_and_run(line)
@@ -41,38 +42,49 @@ def run(words: Sequence[str]) -> int:
 
 def _parse_and_run(line: registry.CommandLine) -> int:
     with registry.fast_imports():
-        function = registry.load(line.name)
-    arguments = parse(line.name, function, line.arguments)
-    if successor := registry.DEPRECATED.get(line.name):
-        warn_deprecated(line.name, "this command", successor)
-    for group in line.early:
-        if successor := registry.GROUPS[group].early_successor:
-            warn_deprecated(line.name, "an option before the subcommand", successor)
+        command = registry.load(line.name)
+    arguments = parse(line.name, command, line.arguments)
     if line.name in registry.SERVICES:  # their output is a log or a protocol, with its own escapes
-        return main(line.name, arguments)
+        return command.run(arguments)
+
+    def check_and_run() -> int:
+        nonlocal arguments  # the check can make --bank explicit, which suggested commands need too
+        with kube_context.command_scope(has_plan=DRY_RUN in options_of(command)):
+            arguments = arguments.checked()
+            return command.run(arguments)
+
     with filter_output(lambda text: complete_commands(text, arguments)):
-        return run_reporting_errors(line.name, lambda: main(line.name, arguments))
+        return run_reporting_errors(line.name, check_and_run)
 
 
-def main(command: str, arguments: argparse.Namespace) -> int:
-    """Run a command whose arguments are already parsed, and return its exit code. Raises CinderbankError."""
-    with kube_context.command_scope(has_plan="dry_run" in arguments):
-        return registry.load(command)(arguments)
+def _refuse_unknown_command(group: str, word: str) -> int:
+    """Say in one line that the group has no such command, and which one the user may have meant."""
+    program = f"cinderbank {group}".rstrip()
+    if similar := _most_similar(word, list(registry.commands_in(group))):
+        advice = f"Did you mean `{program} {similar}`?"
+    else:
+        advice = f"`{program} --help` lists the commands."
+    print(f"{program}: there is no command {word!r}. {advice}", file=sys.stderr)
+    return USAGE
 
 
-def _list_commands(name: str, word: str) -> int:
-    """Print the help of a group and return the exit code. `word` is what the user typed instead of a command."""
+def _most_similar(word: str, commands: Sequence[str]) -> str | None:
+    """Compare with the last word of each command, so that `prune` leads to `bank prune`. The first one wins a tie."""
+    from difflib import get_close_matches  # only a mistake should pay for the import
+
+    by_last_word = {name.split()[-1]: name for name in reversed(commands)}
+    matches = get_close_matches(word.lower(), by_last_word, n=1)
+    return by_last_word[matches[0]] if matches else None
+
+
+def _list_commands(name: str, *, is_asked: bool) -> int:
+    """Print the help of a group and return the exit code. Without --help, the missing command is a usage error."""
     group, program = registry.GROUPS[name], f"cinderbank {name}".rstrip()
     parser = build_parser(program, "\n\n".join([group.description, *_help_sections(name)]), group.early)
     parser.usage = f"{program} {group.usage}"
     parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options and examples of a command."
-    if word in ("-h", "--help", "help"):
-        parser.print_help()
-        return OK
-    parser.print_help(sys.stderr)
-    if word:
-        print(f"\n{program}: there is no {'' if name else 'command '}{word!r}", file=sys.stderr)
-    return USAGE
+    parser.print_help(sys.stdout if is_asked else sys.stderr)
+    return OK if is_asked else USAGE
 
 
 def _help_sections(group: str) -> Iterator[str]:

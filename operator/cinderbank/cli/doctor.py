@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from itertools import chain
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.view import BackupBank, ClusterBackupBank
 from cinderbank.cli.bank_config.file import open_store
-from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, ClusterBank, is_path_or_url
-from cinderbank.cli.ceph_options import CEPH, ceph_files, ceph_pools, first_ceph_option
+from cinderbank.cli.bank_config.location import ClusterBank, is_path_or_url
+from cinderbank.cli.ceph_options import CEPH, CephOptions, ceph_files, ceph_pools, first_ceph_option
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, list_option, options
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import BankNameOptions, OutputOptions, first_given
 from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
@@ -25,13 +25,21 @@ from cinderbank.client.diagnostics.doctor import examine
 from cinderbank.client.diagnostics.findings import Finding, run_check
 from cinderbank.config import SettingsError, env_variable_name, load_settings
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
-from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.stores.s3.store import S3Store
 
 _GLANCE_POOL = "images"
 
 
+@dataclass(frozen=True, kw_only=True)
+class DoctorOptions(BankNameOptions, CephOptions, OutputOptions):
+    credentials: Raw | None
+    ceph: bool
+    glance_pool: list[str]
+
+
 @options(
+    DoctorOptions,
     BANK_NAME,
     CREDENTIALS,
     Option("--ceph", action="store_true", help="in the operator's Pod: check the operator's Ceph keys"),
@@ -42,7 +50,7 @@ _GLANCE_POOL = "images"
     *CLUSTER,
     OUTPUT,
 )
-def doctor(arguments: argparse.Namespace) -> int:
+def doctor(arguments: DoctorOptions) -> int:
     """Check the installation, the objects in the namespace, and the cloud.
 
     The command also checks whether the S3 credentials could destroy a backup. It
@@ -55,9 +63,9 @@ def doctor(arguments: argparse.Namespace) -> int:
       cinderbank doctor -n shop
       cinderbank doctor --ceph-keyring read.keyring --ceph-pool volumes
     """
-    if vars(arguments).get("ceph") or first_ceph_option(arguments):
+    if arguments.ceph or first_ceph_option(arguments):
         return print_findings(_check_ceph(arguments), arguments.output)
-    if vars(arguments).get("glance_pool"):
+    if arguments.glance_pool:
         raise InvalidSpec("--glance-pool needs --ceph or --ceph-keyring")
     if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
@@ -66,13 +74,14 @@ def doctor(arguments: argparse.Namespace) -> int:
     return print_findings(found, arguments.output)
 
 
-def _check_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
-    for option in ("bank", "credentials", *CLUSTER_OPTIONS):
-        if vars(arguments)[option]:
-            raise InvalidSpec(
-                f"--{option} does not apply to the check of Ceph, which uses only files on this machine. To check the"
-                " operator's keys, run the command in its Pod (docs/ceph.md)"
-            )
+def _check_ceph(arguments: DoctorOptions) -> Iterator[Finding]:
+    if option := first_given(
+        {"--bank": arguments.bank, "--credentials": arguments.credentials, **arguments.cluster_flags}
+    ):
+        raise InvalidSpec(
+            f"{option} does not apply to the check of Ceph, which uses only files on this machine. To check the"
+            " operator's keys, run the command in its Pod (docs/ceph.md)"
+        )
     glance_pools, clusters = arguments.glance_pool or [_GLANCE_POOL], os.environ.get(env_variable_name("ceph_clusters"))
     if not (arguments.ceph_keyring or clusters):
         return ceph.report_missing_key(ceph_pools(arguments), glance_pools)
@@ -89,7 +98,7 @@ def _check_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
     )
 
 
-def _check_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
+def _check_banks(cluster: Cluster, arguments: DoctorOptions) -> Iterator[Finding]:
     """Test the stored S3 credentials of each ready bank: its status may be older than they are. `examine` already
     reports the banks that are not ready."""
     banks = {raw["metadata"]["name"]: raw for raw in cluster.all(BACKUP_BANK)}
@@ -97,7 +106,7 @@ def _check_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Fi
     for name, raw in (parents | banks).items():
         if not is_ready(raw) or arguments.bank not in (None, name):
             continue
-        place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
+        place = ClusterBank(name, cluster.namespace, arguments.context, arguments.kubeconfig)
         if name in banks:
             yield from run_check(s3_permissions.TOPIC, _check_s3_permissions(place, BackupBank(raw).spec))
         elif not banks:

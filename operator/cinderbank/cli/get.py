@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from cinderbank.cli.cluster_banks import (
 )
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration_arg, list_option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.get_options import GetOptions
 from cinderbank.cli.get_volumes import get_volumes, warn_of_root_disks
 from cinderbank.cli.object_lookup import (
     MAX_RECENT,
@@ -38,7 +38,7 @@ from cinderbank.client.cluster_banks import cluster_bank_problems
 from cinderbank.client.protection import HARMLESS_STATES, PvcVerdict, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
 from cinderbank.client.staleness import why_bank_is_stale
-from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 _KINDS = (*KIND_WORDS.values(), "cbank", "volume")
@@ -55,6 +55,7 @@ class _Overview:
 
 
 @options(
+    GetOptions,
     Option("kind", nargs="?", metavar="KIND", words=_KINDS, help=f"one of: {', '.join(_KINDS)}; or KIND/NAME"),
     Option(
         "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or ID"
@@ -79,7 +80,7 @@ class _Overview:
     *CLUSTER,
     Option(*OUTPUT.names, **{**OUTPUT.how, "choices": ("table", "wide", "json")}),
 )
-def get(arguments: argparse.Namespace) -> int:
+def get(arguments: GetOptions) -> int:
     """List volumes, backups, restores and other objects, with the newest last.
 
     `get points` lists RecoveryPoints, which are the backups of all sites in a bank.
@@ -95,19 +96,13 @@ def get(arguments: argparse.Namespace) -> int:
       cinderbank get volumes --max-age 26h --exclude 'scratch-*'
       cinderbank get points db
     """
-    word, _, name = (arguments.kind or "").partition("/")
-    if word.lower() in ("volume", "volumes"):
-        return get_volumes({name, *arguments.names} - {""}, arguments)
-    if any(vars(arguments).get(each) for each in ("bank", "clouds", "cloud", "credentials")):
-        raise InvalidSpec(
-            "--bank, --os-cloud and --credentials are for `get volumes`; `cinderbank bank list` lists a bank"
-        )
-    if vars(arguments).get("max_age") or vars(arguments).get("exclude"):
-        raise InvalidSpec("--max-age and --exclude are for `get volumes`")
+    word, names = arguments.kind_word, arguments.all_names
+    if arguments.lists_volumes:
+        return get_volumes(names, arguments)
     if word.lower() in CLUSTER_BANK_WORDS:
-        return show_cluster_banks({name, *arguments.names} - {""}, arguments)
+        return show_cluster_banks(names, arguments, selector=arguments.selector, only_problems=arguments.problems)
     kinds = [parse_kind(word)] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]
-    cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
+    cluster = cluster_of(arguments)
     listed = _list_objects(cluster, kinds, arguments)
     found = [raw for raw in listed if not names or names & names_of(raw)]
     if arguments.problems:
@@ -129,7 +124,7 @@ def get(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: argparse.Namespace) -> list[Raw]:
+def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: GetOptions) -> list[Raw]:
     fetch = cluster.all if arguments.kind else cluster.all_if_served
     found: list[Raw] = []
     try:
@@ -145,7 +140,7 @@ def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: argparse.Na
     return found
 
 
-def _read_overview(cluster: Cluster, banks: list[Raw], arguments: argparse.Namespace) -> _Overview:
+def _read_overview(cluster: Cluster, banks: list[Raw], arguments: GetOptions) -> _Overview:
     everywhere = arguments.all_namespaces
     parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK, arguments.selector)) if everywhere else []
     if parents:
@@ -161,7 +156,7 @@ def _read_overview(cluster: Cluster, banks: list[Raw], arguments: argparse.Names
     )
 
 
-def _print_tables(found: list[Raw], overview: _Overview, arguments: argparse.Namespace, namespace: str) -> None:
+def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, namespace: str) -> None:
     for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
         shown = objects = [raw for raw in found if raw["kind"] == kind]
         if not arguments.kind:
@@ -201,7 +196,7 @@ def _with_locked_until(raw: Raw) -> Raw:
     return raw | {"status": status | {"lockedUntil": status.get("lockedUntil")}}
 
 
-def _table_row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
+def _table_row(raw: Raw, arguments: GetOptions) -> dict[str, object]:
     row: dict[str, object] = {"namespace": view_by_kind(raw).metadata.namespace if arguments.all_namespaces else ""}
     cells = cells_of(raw, wide=arguments.output == "wide")
     pvc = cells.pop("PVC", "")

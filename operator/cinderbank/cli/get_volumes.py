@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes
 from cinderbank.cli.backends.select import open_backend
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.get_options import GetOptions
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.protection_report import print_retained
 from cinderbank.cli.volume_check import (
@@ -55,13 +55,11 @@ class _Listing:
     retained: Sequence[Retained] = ()
 
 
-def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
+def get_volumes(names: set[str], arguments: GetOptions) -> int:
     """Print the project's volumes, then those only in the bank. --problems selects those that lack a backup. With
     --max-age, succeed only if each existing disk is known to be new or to have a recent good backup."""
-    if arguments.all_namespaces or arguments.selector:
-        raise InvalidSpec("volumes belong to a project, and have no labels; omit --all-namespaces and --selector")
-    max_age: timedelta | None = vars(arguments).get("max_age")
-    exclusion = Exclusion(vars(arguments).get("exclude", ()))
+    max_age = arguments.max_age
+    exclusion = Exclusion(arguments.exclude)
     with open_backend(arguments) as backend:
         listing = _read_listing(backend, exclusion, is_check=max_age is not None)
         rows = _select_rows(listing, names, exclusion)
@@ -134,7 +132,7 @@ def _is_excluded(row: Row, exclusion: Exclusion) -> bool:
 
 
 def _check_ages(
-    backend: Backend, listing: _Listing, rows: Sequence[Row], max_age: timedelta, arguments: argparse.Namespace
+    backend: Backend, listing: _Listing, rows: Sequence[Row], max_age: timedelta, arguments: GetOptions
 ) -> int:
     """Print the rows with their verdicts, name each problem, and return the exit code."""
     shown = {row["volumeID"] for row in rows}
@@ -186,7 +184,7 @@ def _describe_disk(row: Row) -> str:
     return f"{noun} {row['name']} ({row['volumeID']})" if row["name"] else f"{noun} {row['volumeID']}"
 
 
-def _print_rows(listing: _Listing, rows: Sequence[Row], arguments: argparse.Namespace, json_fields: Row) -> None:
+def _print_rows(listing: _Listing, rows: Sequence[Row], arguments: GetOptions, json_fields: Row) -> None:
     project = listing.project
     if arguments.output == "json":
         print_json(

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, options
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import ClusterOptions, ConfirmOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.client import grants
@@ -15,8 +16,13 @@ from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK
 
 
-@options(CONFIRMATION, *CLUSTER)
-def grant(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class GrantOptions(ClusterOptions, ConfirmOptions):
+    pass
+
+
+@options(GrantOptions, CONFIRMATION, *CLUSTER)
+def grant(arguments: GrantOptions) -> int:
     """Grant a namespace the backups of earlier namespaces of its name.
 
     With a ClusterBackupBank, a namespace that was created again sees only its own

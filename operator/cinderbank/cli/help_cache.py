@@ -6,7 +6,6 @@ from __future__ import annotations
 import argparse
 import json
 from functools import cache
-from inspect import getdoc
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -25,7 +24,7 @@ class CommandHelp(NamedTuple):
 
 
 def cached_help(command: str) -> CommandHelp:
-    found = _load_cache()[registry.ALIASES.get(command, command)]
+    found = _load_cache()[command]
     declared = found["options"]
     return CommandHelp(
         found["help"], [list(map(_load_option, it)) if isinstance(it, list) else _load_option(it) for it in declared]
@@ -41,24 +40,21 @@ def _load_option(stored: dict[str, Any]) -> Option:
     kwargs = {name: value for name, value in stored.items() if name in _CACHED_KEYS}
     if kwargs.get("help") == argparse.SUPPRESS:
         kwargs["help"] = argparse.SUPPRESS  # argparse compares it by identity
-    option = Option(*stored["names"], words=stored.get("words", ()), **kwargs)
-    option.successor = stored.get("successor", "")  # set afterwards, because the cached help already includes it
-    option.was = stored.get("was", "")  # likewise, the cached names already include it
-    return option
+    return Option(*stored["names"], words=stored.get("words", ()), **kwargs)
 
 
 def render() -> str:
     """Return the content of help_cache.json. Imports every command."""
     commands = []
     for name in registry.documented_commands():
-        function = registry.load(name)
-        declared = [_dump(it) if isinstance(it, Option) else list(map(_dump, it)) for it in vars(function)["options"]]
+        command = registry.load(name)
+        declared = [_dump(it) if isinstance(it, Option) else list(map(_dump, it)) for it in command.declared]
         lines = ",".join(f"\n  {json.dumps(each)}" for each in declared)
-        commands.append(f'{json.dumps(name)}: {{"help": {json.dumps(getdoc(function))}, "options": [{lines}]}}')
+        commands.append(f'{json.dumps(name)}: {{"help": {json.dumps(command.description)}, "options": [{lines}]}}')
     return "{\n" + ",\n".join(commands) + "\n}\n"
 
 
 def _dump(option: Option) -> dict[str, Any]:
     how = {name: option.how[name] for name in _CACHED_KEYS if name in option.how and not callable(option.how[name])}
-    extra = {"words": list(option.words), "successor": option.successor, "was": option.was}
-    return {"names": option.names, **how, **{name: value for name, value in extra.items() if value}}
+    words = {"words": list(option.words)} if option.words else {}
+    return {"names": option.names, **how, **words}

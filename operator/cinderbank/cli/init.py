@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 import time
+from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from cinderbank.api.backup_bank import SESSION_TOKEN, BackupBankSpec, is_read_only
+from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.view import BackupBank, view_as
 from cinderbank.bank.history.point_in_time import format_exact_time
@@ -33,6 +33,7 @@ from cinderbank.cli.command import (
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.init_cloud import CloudSecret, plan_cloud_secret
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_s3_keys import S3_KEYS
 from cinderbank.cli.init_secrets import store_secrets
 from cinderbank.cli.init_store import BankPlan, plan_bank
@@ -59,6 +60,7 @@ def _file_option(name: str, text: str) -> Option:
 
 
 @options(
+    InitOptions,
     Option("--site", type=SITE_NAME, help="a unique name for this site, such as paris-1"),
     Option(
         "--endpoint",
@@ -121,7 +123,6 @@ def _file_option(name: str, text: str) -> Option:
     CLOUDS_FILE,
     Option(
         "--os-cloud",
-        was="--cloud",
         metavar="NAME",
         help="the cloud in that file (default: OS_CLOUD, a sourced openrc, or the only one)",
     ),
@@ -143,7 +144,7 @@ def _file_option(name: str, text: str) -> Option:
     *CLUSTER,
     OUTPUT,
 )
-def init(arguments: argparse.Namespace) -> int:
+def init(arguments: InitOptions) -> int:
     """Create the Secrets and the BackupBank of a namespace, then check the cloud.
 
     If the BackupBank exists, the command changes only the settings that you
@@ -170,22 +171,22 @@ def init(arguments: argparse.Namespace) -> int:
         raise InvalidSpec(f"--bucket and --endpoint cannot name a directory. {_S3_ONLY}")
     if "clusterBank" in (arguments.credentials or {}):
         raise InvalidSpec("--credentials must name the Secret in which init stores the cloud")
-    if vars(arguments).get("cluster"):
+    if arguments.cluster:
         return _init_cluster(arguments)
-    if vars(arguments).get("namespace_selector"):
+    if arguments.namespace_selector:
         raise InvalidSpec("--namespace-selector needs --cluster")
-    if vars(arguments).get("now"):
+    if arguments.now:
         raise InvalidSpec("--now needs --cluster; `cinderbank schedule --now` runs the policy of a single namespace")
-    if vars(arguments).get("failover_from"):
-        return _fail_over(arguments)
-    if vars(arguments).get("all_namespaces"):
+    if arguments.failover_from:
+        return _fail_over(arguments.failover_from, arguments)
+    if arguments.all_namespaces:
         raise InvalidSpec("--all-namespaces needs --failover-from")
     cluster = cluster_of(arguments)
     kube_context.announce()
     has_banks = any(not (arguments.bucket and BackupBank(raw).spec.cluster_bank) for raw in cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
     if (written := _write_bank(cluster, name, arguments)) is None:
-        return OK if vars(arguments).get("dry_run") else FAILED
+        return OK if arguments.dry_run else FAILED
     bank, credentials = written
     print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
     if not is_ready(bank):
@@ -195,17 +196,17 @@ def init(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _init_cluster(arguments: argparse.Namespace) -> int:
+def _init_cluster(arguments: InitOptions) -> int:
     name = arguments.bank or DEFAULT_CLUSTER_BANK
     cluster, old = init_cluster.find_parent(arguments, name)
     kube_context.announce()
     say(f"The Secrets belong in the operator's namespace, {cluster.namespace}.")
-    _complete_location(arguments, is_new=old is None)
+    arguments = _with_complete_location(arguments, is_new=old is None)
     before = old and init_cluster.as_bank(old)
     fields = [(field, value) for path, value in arguments.set if (field := init_cluster.bank_field(path))]
-    bank_spec = _build_spec(argparse.Namespace(**vars(arguments) | {"set": fields}), name, before)
+    bank_spec = _build_spec(replace(arguments, set=fields), name, before)
     spec = init_cluster.parent_spec(cluster, arguments, name, bank_spec, old)
-    starts_run = vars(arguments).get("now")
+    starts_run = arguments.now
     if starts_run:
         spec = init_run.with_new_trigger(cluster, name, spec)
     chooses_key_secret = init_key.chooses_secret(arguments, before)
@@ -231,11 +232,11 @@ def _init_cluster(arguments: argparse.Namespace) -> int:
     return code
 
 
-def _fail_over(arguments: argparse.Namespace) -> int:
-    source, name = arguments.failover_from, arguments.bank or "main"
+def _fail_over(source: str, arguments: InitOptions) -> int:
+    name = arguments.bank or "main"
     if not arguments.site:
         raise InvalidSpec("--failover-from needs --site, with a name that no other site has")
-    if arguments.read_only or arguments.at:
+    if arguments.read_only or arguments.bucket_time:
         raise InvalidSpec(
             "--failover-from creates a writable bank, so it cannot be combined with --read-only or --bucket-time"
         )
@@ -249,9 +250,9 @@ def _fail_over(arguments: argparse.Namespace) -> int:
     started, failed = [], []
     for template in sources:
         cluster = Cluster(home.api, BackupBank(template).metadata.namespace)
-        own = argparse.Namespace(**vars(arguments) | {"namespace": cluster.namespace, "bank": name, "timeout": None})
+        own = replace(arguments, namespace=cluster.namespace, bank=name)
         try:
-            backups, is_complete = _fail_over_namespace(cluster, template, own)
+            backups, is_complete = _fail_over_namespace(cluster, template, name, arguments.site, own)
         except CinderbankError as error:
             if not arguments.all_namespaces:
                 raise
@@ -262,24 +263,26 @@ def _fail_over(arguments: argparse.Namespace) -> int:
     return init_failover.wait_for_backups(started, failed, arguments)
 
 
-def _fail_over_namespace(cluster: Cluster, template: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
-    """Write a writable BackupBank like `template`, start backups into it, and return what `run_policies` returns."""
+def _fail_over_namespace(
+    cluster: Cluster, template: Raw, name: str, site: str, arguments: InitOptions
+) -> tuple[list[Raw], bool]:
+    """Write the writable BackupBank `name` like `template`, start backups into it, and return what `run_policies` returns."""
     if BackupBank(template).spec.at:
         raise InvalidSpec(
             f"{title(template)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
         )
-    restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site, arguments.bank)
-    if (written := _write_bank(cluster, arguments.bank, arguments, template)) is None:
+    restores = init_failover.restores_from(cluster, BackupBank(template).metadata.name, site, name)
+    if (written := _write_bank(cluster, name, arguments, template)) is None:
         return [], arguments.dry_run
     bank, credentials = written
     if not is_ready(bank):
         print_labeled((line for each in find_problems(bank) for line in problem_lines(each)), sys.stderr)
         return [], False
-    return init_failover.run_policies(cluster, arguments.bank, credentials, restores, arguments)
+    return init_failover.run_policies(cluster, name, credentials, restores, arguments)
 
 
 def _write_bank(
-    cluster: Cluster, name: str, arguments: argparse.Namespace, template: Raw | None = None
+    cluster: Cluster, name: str, arguments: InitOptions, template: Raw | None = None
 ) -> tuple[Raw, Raw] | None:
     """Write the BackupBank and its Secrets. Return the validated bank and the cloud credentials, or None if nothing was
     changed. With a `template`, the bank becomes writable, and a new bank gets the template's settings and Secrets."""
@@ -291,7 +294,7 @@ def _write_bank(
         )
     if template:
         base = deep_merge(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
-    _complete_location(arguments, is_new=base is None)
+    arguments = _with_complete_location(arguments, is_new=base is None)
     spec = _build_spec(arguments, name, base)
     credentials = arguments.credentials or cluster.credentials(base or {})
     if arguments.nodes_cloud is not None:
@@ -299,7 +302,7 @@ def _write_bank(
         credentials = deep_merge(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
     plan = plan_bank(cluster, arguments, spec, old, chooses_key_secret=init_key.chooses_secret(arguments, base))
     cloud = plan_cloud_secret(cluster, arguments, credentials, is_new=old is None)
-    if vars(arguments).get("dry_run"):
+    if arguments.dry_run:
         say(
             f"This would write bank/{name} and the Secrets {_format_secrets(plan, cloud)} in namespace"
             f" {cluster.namespace}. Nothing was changed."
@@ -319,24 +322,28 @@ def _format_secrets(plan: BankPlan, cloud: CloudSecret) -> str:
     return ", ".join(dict.fromkeys([*plan.secrets, cloud.name]))
 
 
-def _complete_location(arguments: argparse.Namespace, *, is_new: bool) -> None:
-    """Split an s3:// URL in `arguments`. For a new bank without --endpoint, use the defaults of the S3 clients."""
-    if is_url := (arguments.bucket or "").lower().startswith(SCHEME):
-        arguments.bucket, prefix, query = split_url(arguments.bucket)
+def _with_complete_location(arguments: InitOptions, *, is_new: bool) -> InitOptions:
+    """Split an s3:// URL in --bucket. For a new bank without --endpoint, use the defaults of the S3 clients."""
+    given = arguments.bucket or ""
+    if is_url := given.lower().startswith(SCHEME):
+        bucket, prefix, query = split_url(given)
         if query or (prefix and arguments.prefix):
             raise InvalidSpec("--bucket: give only bucket and prefix in the s3:// URL, and the prefix only once")
-        arguments.prefix = prefix or arguments.prefix
-    if is_new and arguments.bucket and not arguments.endpoint:
-        store = find_store_settings()
-        arguments.endpoint = store.endpoint or (aws_endpoint(arguments.region or store.region) if is_url else None)
-        arguments.region = arguments.region or store.region or None
-        arguments.ca_file = arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None)
+        arguments = replace(arguments, bucket=bucket, prefix=prefix or arguments.prefix)
+    if not is_new or not arguments.bucket or arguments.endpoint:
+        return arguments
+    store = find_store_settings()
+    return replace(
+        arguments,
+        endpoint=store.endpoint or (aws_endpoint(arguments.region or store.region) if is_url else None),
+        region=arguments.region or store.region or None,
+        ca_file=arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None),
+    )
 
 
-def _build_spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
-    if old is None and (
-        missing := [f"--{each}" for each in ("site", "endpoint", "bucket") if not vars(arguments)[each]]
-    ):
+def _build_spec(arguments: InitOptions, name: str, old: Raw | None) -> Raw:
+    required = {"--site": arguments.site, "--endpoint": arguments.endpoint, "--bucket": arguments.bucket}
+    if old is None and (missing := [flag for flag, value in required.items() if not value]):
         raise InvalidSpec(f"a new bank needs {', '.join(missing)}; `cinderbank init --help` has an example")
     references = {
         "s3": {
@@ -345,10 +352,15 @@ def _build_spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Ra
         },
         "encryption": arguments.key_file and {"keySecretRef": {"name": f"{name}-key"}},
     }
-    given = {f"s3.{each}": vars(arguments)[each] for each in ("endpoint", "bucket", "prefix", "region")}
+    given = {
+        "s3.endpoint": arguments.endpoint,
+        "s3.bucket": arguments.bucket,
+        "s3.prefix": arguments.prefix,
+        "s3.region": arguments.region,
+    }
     given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
-    mode, days, at = (vars(arguments).get(each) for each in ("lock", "lock_days", "at"))
-    given |= {"lock.mode": mode, "lock.days": days and str(days), "at": at and format_exact_time(at)}
+    mode, days, at = arguments.lock, arguments.lock_days, arguments.bucket_time
+    given |= {"lock.mode": mode, "lock.days": str(days) if days else None, "at": format_exact_time(at) if at else None}
     if at:
         given["accessMode"] = "ReadOnly"
     if (mode is None) != (days is None) and BackupBank(old).spec.lock is None:
@@ -358,7 +370,7 @@ def _build_spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Ra
         BACKUP_BANK, deep_merge(deep_merge({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
     )
     if spec["s3"].get("webIdentity"):
-        if any(vars(arguments).get(f"{key}-file".replace("-", "_")) for key in (*S3_KEYS, SESSION_TOKEN)):
+        if arguments.access_key_id_file or arguments.secret_access_key_file or arguments.session_token_file:
             raise InvalidSpec(
                 "a bank with s3.webIdentity stores no S3 credentials; to store them, add `--set s3.webIdentity=`"
             )

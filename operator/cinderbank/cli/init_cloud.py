@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -10,6 +9,7 @@ from dataclasses import dataclass, field
 import yaml
 
 from cinderbank.cli.init_credential import ALTERNATIVES, PasswordLogin, credential_of_init, obtain_credential
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_secrets import SecretData, tolerate_unreachable
 from cinderbank.cli.output.formats import say
 from cinderbank.client.clouds import open_connection, read_cloud
@@ -50,7 +50,7 @@ class CloudSecret:
 
 
 def plan_cloud_secret(
-    cluster: Cluster, arguments: argparse.Namespace, credentials: Mapping[str, str], *, is_new: bool
+    cluster: Cluster, arguments: InitOptions, credentials: Mapping[str, str], *, is_new: bool
 ) -> CloudSecret:
     """Test each new cloud, and return the plan. Changes nothing. Raises InvalidSpec and the errors of a login."""
     name = credentials["secretName"]
@@ -85,14 +85,12 @@ def plan_cloud_secret(
     return plan
 
 
-def _read_wanted_clouds(
-    arguments: argparse.Namespace, credentials: Mapping[str, str], stored: Raw
-) -> dict[str, JobCloud]:
+def _read_wanted_clouds(arguments: InitOptions, credentials: Mapping[str, str], stored: Raw) -> dict[str, JobCloud]:
     """Return the user's clouds that are to be stored, by their name in the Secret."""
     name, cloud_name = credentials["secretName"], credentials["cloudName"]
     wanted = {}
-    if cloud_name not in stored or arguments.clouds or arguments.cloud:
-        wanted[cloud_name] = read_cloud(arguments.clouds, arguments.cloud, lambda text: say(f"Warning: {text}"))
+    if cloud_name not in stored or arguments.clouds_file or arguments.os_cloud:
+        wanted[cloud_name] = read_cloud(arguments.clouds_file, arguments.os_cloud, lambda text: say(f"Warning: {text}"))
     elif _has_password(stored[cloud_name]) and not _may_store_password(arguments):
         say(
             f"Secret {name} already has the cloud {cloud_name}, with a password that the role edit can read."
@@ -101,13 +99,13 @@ def _read_wanted_clouds(
     else:
         say(f"Secret {name} already has the cloud {cloud_name}; --clouds-file or --os-cloud replaces it.")
     if arguments.nodes_cloud:
-        wanted[credentials["nodesCloudName"]] = read_cloud(arguments.clouds, arguments.nodes_cloud)
+        wanted[credentials["nodesCloudName"]] = read_cloud(arguments.clouds_file, arguments.nodes_cloud)
     elif (nodes := credentials.get("nodesCloudName")) and nodes not in stored | wanted:
         raise InvalidSpec(f"Secret {name} has no cloud {nodes!r} for the nodes; add --nodes-cloud")
     return wanted
 
 
-def _may_store_password(arguments: argparse.Namespace) -> bool:
+def _may_store_password(arguments: InitOptions) -> bool:
     """No team can read the Secrets of a ClusterBackupBank, which are in the operator's namespace."""
     return bool(arguments.cluster or arguments.store_password)
 
@@ -142,9 +140,7 @@ def _log_in(cloud: JobCloud) -> PasswordLogin:
         raise
 
 
-def _check_replacement(
-    arguments: argparse.Namespace, credentials: Mapping[str, str], before: Raw, *, is_new: bool
-) -> None:
+def _check_replacement(arguments: InitOptions, credentials: Mapping[str, str], before: Raw, *, is_new: bool) -> None:
     """Raise InvalidSpec if a new bank would replace credentials that other banks may use, unless the user names them."""
     name = credentials["secretName"]
     if is_new and not arguments.credentials:

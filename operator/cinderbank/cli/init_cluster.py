@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
@@ -12,6 +11,7 @@ from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackup
 from cinderbank.api.view import EPOCH, BackupBank, ClusterBackupBank, VolumeBackup
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.doctor import print_findings
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import DEFAULT_CLUSTER_BANK, Cluster, parse_credentials, title, value_at
@@ -38,7 +38,7 @@ NEW_BANK_AGE = timedelta(seconds=90)
 """A namespace's first validation, and the report of it, take less than this."""
 
 
-def find_parent(arguments: argparse.Namespace, name: str) -> tuple[Cluster, Raw | None]:
+def find_parent(arguments: InitOptions, name: str) -> tuple[Cluster, Raw | None]:
     """Return the operator's namespace, and the ClusterBackupBank if it exists. Raises InvalidSpec, Forbidden."""
     if arguments.failover_from or arguments.all_namespaces or arguments.nodes_cloud:
         raise InvalidSpec("--cluster cannot be combined with --failover-from, --all-namespaces or --nodes-cloud")
@@ -76,9 +76,9 @@ def bank_field(path: str) -> str:
     return path if path.partition(".")[0] in {it.alias for it in BackupBankSpec.model_fields.values()} else ""
 
 
-def parent_spec(cluster: Cluster, arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | None) -> Raw:
+def parent_spec(cluster: Cluster, arguments: InitOptions, name: str, bank: Raw, old: Raw | None) -> Raw:
     """Return the spec of the ClusterBackupBank, and print its policy. Raises InvalidSpec."""
-    defaults = {
+    defaults: Raw = {
         "cloudCredentialsRef": parse_credentials("openstack"),
         "namespaceSelector": {},
         "policy": DEFAULT_POLICY,

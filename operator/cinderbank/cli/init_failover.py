@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
@@ -12,6 +11,7 @@ from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
 from cinderbank.cli.backends.in_cluster import watch
 from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
@@ -53,7 +53,7 @@ def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") ->
 
 
 def run_policies(
-    cluster: Cluster, bank: str, credentials: Raw, restores: Sequence[Raw], arguments: argparse.Namespace
+    cluster: Cluster, bank: str, credentials: Raw, restores: Sequence[Raw], arguments: InitOptions
 ) -> tuple[list[Raw], bool]:
     """Start a run of each policy of the bank, or of a new policy if it has none. Return their VolumeBackups, and
     whether every policy has run and every restored volume is included."""
@@ -91,7 +91,7 @@ def run_policies(
 
 
 def wait_for_backups(
-    runs: Sequence[tuple[Cluster, list[Raw], argparse.Namespace]], failed: Sequence[str], arguments: argparse.Namespace
+    runs: Sequence[tuple[Cluster, list[Raw], InitOptions]], failed: Sequence[str], arguments: InitOptions
 ) -> int:
     """Wait for the backups of each namespace and return the exit code. `failed` lists namespaces with a problem."""
     ended: list[Raw] = []

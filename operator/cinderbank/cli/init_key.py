@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import count
@@ -10,6 +9,7 @@ from itertools import count
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey, KeyListing, parse_kek
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_secrets import SecretData
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
@@ -18,7 +18,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
 
 
-def chooses_secret(arguments: argparse.Namespace, base: Raw | None) -> bool:
+def chooses_secret(arguments: InitOptions, base: Raw | None) -> bool:
     """Return True if there is a key to store, and neither --set nor the BackupBank `base` names its Secret."""
     is_named = any("keySecretRef" in f"{path}={value}" for path, value in arguments.set)
     return bool(arguments.key_file) and not is_named and BackupBank(base).spec.encryption is None

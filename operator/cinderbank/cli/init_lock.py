@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -14,6 +13,7 @@ from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.cli.bank_config.newest_lock import find_newest_lock
 from cinderbank.cli.bank_config.warnings import lock_warning
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.kube.objects import Raw
@@ -21,7 +21,7 @@ from cinderbank.kube.objects import Raw
 QUESTION = "Enable S3 Object Lock with these settings?"
 
 
-def may_propose(arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> bool:
+def may_propose(arguments: InitOptions, spec: BackupBankSpec, old: Raw | None) -> bool:
     """Return True if this site begins to write to the bank, and the user has not decided about a lock."""
     is_declined = any(path.rpartition(".")[2] == "lock" for path, _ in arguments.set)
     before = BackupBank(old)

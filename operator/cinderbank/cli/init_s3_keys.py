@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN
 from cinderbank.api.view import BackupBank
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec
@@ -19,11 +19,11 @@ from cinderbank.text_files import read_text
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
 
-def choose_s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Raw | None) -> S3Credentials:
+def choose_s3_keys(cluster: Cluster, arguments: InitOptions, name: str, old: Raw | None) -> S3Credentials:
     """Return the S3 credentials to store in Secret `name`: from the options, the Secret or the user's defaults."""
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
-    paths = {key: vars(arguments)[f"{key}-file".replace("-", "_")] for key in S3_KEYS}
+    paths = {ACCESS_KEY_ID: arguments.access_key_id_file, SECRET_ACCESS_KEY: arguments.secret_access_key_file}
     are_refused = bank.condition("Ready").reason == "BankCredentialsRefused"
     have_worked = bank.status.bank_id and not are_refused
     is_exported = bool(os.environ.get(S3_KEYS[ACCESS_KEY_ID]))
@@ -58,7 +58,7 @@ def choose_s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, o
     token = tokens.get(access_key, "").strip()
     if default and default.access_key == access_key:
         source, token = default.source, default.session_token or token
-    if path := vars(arguments).get("session_token_file"):
+    if path := arguments.session_token_file:
         token = key_in_file(read_text(path, MAX_FILE_BYTES).encode(), f"--session-token-file {path}")
     if token:
         say(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
@@ -25,6 +24,7 @@ from cinderbank.bank.object_lock.locks import require_enabled
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.cli import init_key, init_lock
 from cinderbank.cli.bank_config.warnings import first_key_warning, new_bank_warning
+from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_s3_keys import choose_s3_keys
 from cinderbank.cli.init_secrets import SecretData, tolerate_unreachable
 from cinderbank.cli.output.formats import say
@@ -54,7 +54,7 @@ class BankPlan:
 
 
 def plan_bank(
-    cluster: Cluster, arguments: argparse.Namespace, spec: Raw, old: Raw | None, *, chooses_key_secret: bool
+    cluster: Cluster, arguments: InitOptions, spec: Raw, old: Raw | None, *, chooses_key_secret: bool
 ) -> BankPlan:
     """Test the S3 credentials, print what the bank will do, and return what is to be written. `old` is the present
     object, in the form of a BackupBank. With `chooses_key_secret`, the name of the key Secret in `spec` is only the
@@ -80,7 +80,7 @@ def plan_bank(
             proposed = init_lock.propose(stores, bank.site, is_dry_run=arguments.dry_run)
     if proposed:
         spec = spec | {"lock": {"mode": proposed.mode.value, "days": proposed.days}}
-    if chooses_key_secret:
+    if chooses_key_secret and arguments.key_file:
         spec = init_key.with_own_secret(cluster, spec, read_key_file(arguments.key_file), keys)
     bank = BackupBankSpec.read(spec, "spec")
     secrets = _new_entries(arguments, bank, access, authorities)
@@ -95,7 +95,7 @@ def _open_banks(
     location: S3Location,
     access: S3Credentials,
     spec: BackupBankSpec,
-    arguments: argparse.Namespace,
+    arguments: InitOptions,
     *,
     is_first_init: bool,
 ) -> list[S3Store]:
@@ -150,7 +150,7 @@ def _print_consequences(store: ObjectStore, spec: BackupBankSpec) -> None:
         say(warning)
 
 
-def _read_authorities(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec) -> bytes:
+def _read_authorities(cluster: Cluster, arguments: InitOptions, spec: BackupBankSpec) -> bytes:
     """Return the CA certificates of the object store: those of --ca-file, or else the stored ones, if any."""
     reference = spec.s3.ca_secret_ref
     if reference is None:
@@ -162,7 +162,7 @@ def _read_authorities(cluster: Cluster, arguments: argparse.Namespace, spec: Bac
 
 
 def _new_entries(
-    arguments: argparse.Namespace, spec: BackupBankSpec, access: S3Credentials | None, authorities: bytes
+    arguments: InitOptions, spec: BackupBankSpec, access: S3Credentials | None, authorities: bytes
 ) -> SecretData:
     """Return what is to be stored in each Secret. Several references of the spec may name the same one."""
     entries: SecretData = {}

@@ -6,7 +6,6 @@ Events (jobs/job.py) go to stdout, and logs to stderr. The last event is a `resu
 
 from __future__ import annotations
 
-import argparse
 import logging
 import os
 import resource
@@ -14,9 +13,9 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import ExitStack, closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import NoReturn
@@ -25,7 +24,8 @@ from cinderbank.address_filter import deny_networks
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.resources import extra_budget_bytes, set_budget
-from cinderbank.cli.command import Option, options, parse
+from cinderbank.cli.command import Option, options
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.registry import fast_imports
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, prefix_errors
 from cinderbank.facts import JobFailed, TransferSucceeded
@@ -69,11 +69,15 @@ log = logging.getLogger(__name__)
 OK, REFUSED, TRY_AGAIN, TERMINATED = 0, 65, 75, 130
 
 
-def run(argv: Sequence[str]) -> NoReturn:
-    job(parse("job", job, argv))
+@dataclass(frozen=True, kw_only=True)
+class JobOptions(CommandOptions):
+    file: Path
+    until_stdin_closes: bool
+    result: Path | None
 
 
 @options(
+    JobOptions,
     Option("file", type=Path, metavar="FILE", help="the job file; it holds secrets"),
     Option(
         "--until-stdin-closes",
@@ -82,7 +86,7 @@ def run(argv: Sequence[str]) -> NoReturn:
     ),
     Option("--result", type=Path, help="also write the last event to this file, in at most 4096 bytes"),
 )
-def job(arguments: argparse.Namespace) -> NoReturn:
+def job(arguments: JobOptions) -> NoReturn:
     """Run the transfer, check or garbage collection that a job file describes.
 
     The operator starts this command. It writes its progress and result to stdout as

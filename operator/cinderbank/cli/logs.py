@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
 
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import find_objects
+from cinderbank.cli.option_types import ClusterOptions, OutputOptions
 from cinderbank.cli.output.formats import clean, print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.time_options import parse_moment
@@ -24,7 +26,16 @@ PAUSES_PER_POLL = 3
 """--follow polls less often than other commands, because each poll reads the logs in full."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class LogsOptions(ClusterOptions, OutputOptions):
+    objects: list[str]
+    follow: bool
+    since: datetime | None
+    tail: int | None
+
+
 @options(
+    LogsOptions,
     Option(
         "objects",
         nargs="*",
@@ -37,7 +48,7 @@ PAUSES_PER_POLL = 3
     *CLUSTER,
     OUTPUT,
 )
-def logs(arguments: argparse.Namespace) -> int:
+def logs(arguments: LogsOptions) -> int:
     """Show the Events and logs of an object, or the log of the operator.
 
     For an object, the output has its Events, the operator's log lines about it, and

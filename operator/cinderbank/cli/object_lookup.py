@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -22,6 +21,7 @@ from cinderbank.api.view import (
 )
 from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.cli.cluster import suggest
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.client.advice import find_problems, has_failed, is_ready, is_reserved
 from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import KINDS, Cluster, condition, split_kind_name, title, value_at
@@ -140,7 +140,7 @@ def find_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = Fa
     return found
 
 
-def next_step_for(raw: Raw, arguments: argparse.Namespace) -> str:
+def next_step_for(raw: Raw, arguments: ClusterOptions) -> str:
     """Return how the user continues a backup or restore after following the advice, or "" if nothing is needed."""
     run = view_by_kind(raw)
     if not isinstance(run, RunView) or is_ready(raw) or run.metadata.deletion_timestamp:

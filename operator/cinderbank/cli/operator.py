@@ -2,31 +2,36 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
+from dataclasses import dataclass
 from typing import get_args
 
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import USAGE
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.registry import fast_imports
 from cinderbank.config import LogFormat, LogLevel, SettingsError, load_settings
 
 
+@dataclass(frozen=True, kw_only=True)
+class OperatorOptions(CommandOptions):
+    namespace: str | None
+    log_format: str | None
+    log_level: str | None
+    listen_address: str | None
+    listen_port: str | None
+
+
 @options(
-    Option(
-        "--namespace",
-        "-n",
-        dest="namespaces",
-        metavar="NAMES",
-        help="comma-separated namespaces to watch (default: all)",
-    ),
+    OperatorOptions,
+    Option("--namespace", "-n", metavar="NAMES", help="comma-separated namespaces to watch (default: all)"),
     Option("--log-format", choices=get_args(LogFormat), help="format of the log"),
     Option("--log-level", choices=get_args(LogLevel), help="the lowest level to log"),
     Option("--listen-address", metavar="ADDRESS", help="address of /healthz, /readyz and /metrics"),
     Option("--listen-port", metavar="PORT", help="port of these endpoints; 0 selects a free port"),
 )
-def operator(arguments: argparse.Namespace) -> int:
+def operator(arguments: OperatorOptions) -> int:
     """Run the operator.
 
     It reconciles VolumeBackups, VolumeRestores, VolumeBackupPolicies, BackupBanks
@@ -43,7 +48,14 @@ def operator(arguments: argparse.Namespace) -> int:
       cinderbank operator --namespace shop,billing --log-format text
     """
     try:
-        settings = load_settings(os.environ, **vars(arguments))
+        settings = load_settings(
+            os.environ,
+            namespaces=arguments.namespace,
+            log_format=arguments.log_format,
+            log_level=arguments.log_level,
+            listen_address=arguments.listen_address,
+            listen_port=arguments.listen_port,
+        )
     except SettingsError as error:
         print(f"cinderbank: {error}", file=sys.stderr)
         return USAGE

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 GENERAL = "Options"
-OLD_SPELLINGS = "Old spellings"
 
 MAX_UNGROUPED = 10
 """A command with more options than this has groups."""
@@ -26,7 +25,6 @@ COMMAND_GROUPS = {
         "New volumes": f"{_NEW_VOLUMES} --reserve",
         "New servers": "--create-server --flavor --image --key-name --network --security-group",
         "Names at this site": f"{_MAPPINGS} --map-flavor --map-network --map-security-group",
-        OLD_SPELLINGS: "--claims --replace --undo --statefulset --selector",
     },
     "rollback": {
         "What to roll back": "--pvc --statefulset --selector --undo",
@@ -77,8 +75,7 @@ _COMMON_GROUPS = {
 
 def headings_of(command: str) -> list[str]:
     """Return the headings that the help of a command can have, in their order."""
-    own = [heading for heading in COMMAND_GROUPS.get(command, {}) if heading != OLD_SPELLINGS]
-    return [*own, GENERAL, *_COMMON_GROUPS, OLD_SPELLINGS]
+    return [*COMMAND_GROUPS.get(command, {}), GENERAL, *_COMMON_GROUPS]
 
 
 def heading_of(command: str, names: Sequence[str]) -> str:

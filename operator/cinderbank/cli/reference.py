@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from inspect import getdoc
 from textwrap import dedent
 from typing import NamedTuple
 
@@ -61,9 +60,7 @@ def _row_of(option: Option) -> _Row:
     description = _link_docs(option.how.get("help", "").replace("%%", "%"))
     if choices := option.how.get("choices"):
         description += f" (one of: {', '.join(choices)})"
-    if option.was:
-        description += f" (formerly `{option.was}`)"
-    return _Row(max(option.current_names, key=len), option.synopsis, description)
+    return _Row(max(option.names, key=len), option.synopsis, description)
 
 
 def _find_shared(rows: dict[str, list[_Row]]) -> dict[_Row, _SharedOption]:
@@ -100,14 +97,11 @@ def _link_docs(text: str) -> str:
 
 
 def _render_command(name: str) -> Iterator[str]:
-    text = getdoc(registry.load(name)) or ""
+    text = registry.load(name).description
     description, _, examples = text.partition("\n\nExamples:\n")
     yield f"## cinderbank {name}\n"
     for paragraph in description.split("\n\n"):
         yield f"```text\n{dedent(paragraph)}\n```\n" if paragraph.startswith(" ") else f"{_link_docs(paragraph)}\n"
-    yield from (f"`cinderbank {alias}` is an alias.\n" for alias, target in registry.ALIASES.items() if target == name)
-    if successor := registry.DEPRECATED.get(name):
-        yield f"This command is deprecated; {successor}.\n"
     if examples:
         yield f"```\n{dedent(examples)}\n```\n"
 

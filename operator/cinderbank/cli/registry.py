@@ -9,8 +9,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import Any, NamedTuple
 
-from cinderbank.cli.command import BANK_AND_OUTPUT, CLUSTER, CommandFunction, Option
-from cinderbank.cli.option_groups import OLD_SPELLINGS
+from cinderbank.cli.command import CLUSTER, Command, Option
 
 
 class CliCommand(NamedTuple):
@@ -88,25 +87,15 @@ SECTIONS = {
         "job": CliCommand("job", "run a transfer, check or garbage collection for the operator"),
         "crds": CliCommand("crds", "print or write the CustomResourceDefinitions"),
     },
-    OLD_SPELLINGS: {"bank key rotate": CliCommand("bank.key_rotate", "add a key, then remove another (deprecated)")},
 }
-
-ALIASES = {"files ls": "files list", "bank ls": "bank list", "bank key ls": "bank key list"}
 
 COMMANDS = {name: command for section in SECTIONS.values() for name, command in section.items()}
-SECTIONS[OLD_SPELLINGS] |= {
-    alias: CliCommand(COMMANDS[name].module, f"same as {name}") for alias, name in ALIASES.items()
-}
-COMMANDS |= SECTIONS[OLD_SPELLINGS]
 
 SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
-NEED_STDOUT = frozenset({"logs", "ui", "files list", "files ls", "bank list", "bank ls", "bank serve"})
+NEED_STDOUT = frozenset({"logs", "ui", "files list", "bank list", "bank serve"})
 """Long-running commands that are useless without a reader. Only these exit when stdout or the terminal is lost."""
-
-DEPRECATED = {"bank key rotate": "use `cinderbank bank key add FILE`, then `cinderbank bank key remove ID`"}
-"""Commands that work, and print a warning that ends with this text."""
 
 
 class CommandGroup(NamedTuple):
@@ -116,8 +105,6 @@ class CommandGroup(NamedTuple):
     description: str
     early: Sequence[Option] = ()
     """The options that may also precede the subcommand."""
-    early_successor: str = ""
-    """The advice to print if options before the subcommand are deprecated."""
     examples: Sequence[str] = ()
 
 
@@ -144,15 +131,13 @@ GROUPS = {
         "Manage the encryption keys of a bank. These commands open the bank with the\n"
         "keys in keyFiles of the bank configuration file. They read keys only from\n"
         "files, and do not rewrite any backup data. See docs/encryption.md.",
-        BANK_AND_OUTPUT,
-        "write it after the subcommand",
         examples=("cinderbank bank key generate new.key", "cinderbank bank key add new.key --bank bank.yaml"),
     ),
 }
 
 
 def documented_commands() -> list[str]:
-    return [name for name in COMMANDS if name not in GROUPS and name not in ALIASES]
+    return [name for name in COMMANDS if name not in GROUPS]
 
 
 def commands_in(group: str) -> dict[str, CliCommand]:
@@ -163,23 +148,23 @@ def commands_in(group: str) -> dict[str, CliCommand]:
 class CommandLine(NamedTuple):
     name: str
     """A key of COMMANDS or GROUPS."""
-    early: dict[str, list[str]]
-    """The options that preceded a subcommand, keyed by the group that they followed."""
+    early: list[str]
+    """The options that preceded the command."""
     rest: list[str]
 
     @property
     def arguments(self) -> list[str]:
-        return [*(word for words in self.early.values() for word in words), *self.rest]
+        return [*self.early, *self.rest]
 
 
 def split(words: Sequence[str]) -> CommandLine:
     """Split a command line after the longest command or group name with which it begins."""
-    name, early, rest = "", dict[str, list[str]](), list(words)
+    name, early, rest = "", list[str](), list(words)
     while rest and name in GROUPS:
         flags = {flag for option in GROUPS[name].early for flag in option.names}
         if rest[0].partition("=")[0] in flags or rest[0][:2] in flags:
             count = 2 if rest[0] in flags else 1
-            early.setdefault(name, []).extend(rest[:count])
+            early += rest[:count]
             del rest[:count]
         elif rest[0] in commands_in(name):
             name = f"{name} {rest.pop(0)}".lstrip()
@@ -188,14 +173,11 @@ def split(words: Sequence[str]) -> CommandLine:
     return CommandLine(name, early, rest)
 
 
-def load(command: str) -> CommandFunction:
-    module = COMMANDS[command].module
-    function: CommandFunction = function_of(module, module.removesuffix(".command").rpartition(".")[2])
-    return function
-
-
-def function_of(module: str, command: str) -> Any:
-    return getattr(import_module(f"cinderbank.cli.{module}"), command.replace("-", "_").replace(" ", "_"))
+def load(name: str) -> Command[Any]:
+    module = COMMANDS[name].module
+    function_name = module.removesuffix(".command").rpartition(".")[2]
+    command: Command[Any] = getattr(import_module(f"cinderbank.cli.{module}"), function_name)
+    return command
 
 
 @contextmanager

@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.suspension import namespaces_with_switch, resume_backups, wait_for_policies
 
 
-@options(Option("-A", "--all-namespaces", action="store_true", help="resume every suspended namespace"), *CLUSTER)
-def resume(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class ResumeOptions(ClusterOptions):
+    all_namespaces: bool
+
+
+@options(
+    ResumeOptions,
+    Option("-A", "--all-namespaces", action="store_true", help="resume every suspended namespace"),
+    *CLUSTER,
+)
+def resume(arguments: ResumeOptions) -> int:
     """Resume the scheduled backups of a suspended namespace.
 
     First make sure that its PVCs have the current data, because their next backups

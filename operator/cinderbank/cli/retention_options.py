@@ -5,11 +5,13 @@ from __future__ import annotations
 import argparse
 import os
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from cinderbank.cli.command import Option, duration_arg, int_arg
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.durations import format_spec_duration
 
 UTC_NAME = "Etc/UTC"
@@ -59,12 +61,32 @@ RETENTION_OPTIONS = (
 )
 
 
-def retention_of(arguments: argparse.Namespace) -> dict[str, object]:
-    values = {f"keep{name.title()}": vars(arguments)[f"keep_{name}"] for name in ("last", *_PERIODS, "within")}
+@dataclass(frozen=True, kw_only=True)
+class RetentionOptions(CommandOptions):
+    keep_last: int | None
+    keep_hourly: int | None
+    keep_daily: int | None
+    keep_weekly: int | None
+    keep_monthly: int | None
+    keep_yearly: int | None
+    keep_within: str | None
+    time_zone: str | None
+
+
+def retention_of(arguments: RetentionOptions) -> dict[str, object]:
+    values = {
+        "keepLast": arguments.keep_last,
+        "keepHourly": arguments.keep_hourly,
+        "keepDaily": arguments.keep_daily,
+        "keepWeekly": arguments.keep_weekly,
+        "keepMonthly": arguments.keep_monthly,
+        "keepYearly": arguments.keep_yearly,
+        "keepWithin": arguments.keep_within,
+    }
     return {field: value for field, value in values.items() if value is not None}
 
 
-def time_zone_of(arguments: argparse.Namespace) -> str:
+def time_zone_of(arguments: RetentionOptions) -> str:
     """Return the IANA name of --time-zone or else of the local time zone, or UTC if the local one has no name."""
     local_zone = os.environ.get("TZ", "").lstrip(":") or str(Path("/etc/localtime").resolve())
     name = local_zone.rpartition("zoneinfo/")[2]

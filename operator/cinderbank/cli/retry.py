@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import find_runs, start
+from cinderbank.cli.backends.options import FollowOptions
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, options
+from cinderbank.cli.option_types import Pairs
 from cinderbank.cli.output.formats import say
 from cinderbank.client.retry import plan_retries
 
 
-@options(OBJECTS, SET, CONFIRMATION, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
-def retry(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class RetryOptions(FollowOptions):
+    objects: list[str]
+    set: Pairs
+
+
+@options(RetryOptions, OBJECTS, SET, CONFIRMATION, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
+def retry(arguments: RetryOptions) -> int:
     """Retry failed or canceled backups and restores.
 
     The command creates new objects with the same spec. If a restore is part of a

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
 import json
 import re
 import sys
 from collections.abc import Iterator
 from contextlib import redirect_stdout
-from datetime import UTC, datetime
+from dataclasses import dataclass
+from datetime import UTC, datetime, time, timedelta
 
 from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank
@@ -16,7 +16,8 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend, require_own_cloud
-from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, is_path_or_url
+from cinderbank.cli.backends.options import BackendOptions
+from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
 from cinderbank.cli.command import (
     CLUSTER,
@@ -31,10 +32,11 @@ from cinderbank.cli.command import (
     text_arg,
 )
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import Pairs
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.restore.confirm import confirm
-from cinderbank.cli.retention_options import RETENTION_OPTIONS, retention_of, time_zone_of
+from cinderbank.cli.retention_options import RETENTION_OPTIONS, RetentionOptions, retention_of, time_zone_of
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes
 from cinderbank.client.cluster import describe_credentials, new_object, parse_credentials, title, value_at
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
@@ -67,13 +69,32 @@ OBJECT_NAME = text_arg(
 )
 
 
+@dataclass(frozen=True, kw_only=True)
+class ScheduleOptions(BackendOptions, RetentionOptions):
+    volumes: list[str]
+    selector: dict[str, str] | None
+    statefulset: str | None
+    server: list[str]
+    root_disk: bool
+    no_root_disk: bool
+    property: Pairs
+    all_volumes: bool
+    exclude: list[str]
+    name: str | None
+    daily_at: time | None
+    cron: str | None
+    rpo: timedelta | None
+    now: bool
+    set: Pairs
+
+
 @options(
+    ScheduleOptions,
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume, or a pattern such as 'db-*'"),
     [
         Option(
             "-l",
             "--selector",
-            was="--claims",
             type=argument_type(parse_labels),
             metavar="LABELS",
             help="back up the PVCs with these labels, such as app=db",
@@ -90,12 +111,7 @@ OBJECT_NAME = text_arg(
         Option("--no-root-disk", action="store_true", help="leave those root disks out, without a warning"),
     ],
     pair_option("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
-    Option(
-        "--all-volumes",
-        was="--all",
-        action="store_true",
-        help="back up every volume of the project, including future ones",
-    ),
+    Option("--all-volumes", action="store_true", help="back up every volume of the project, including future ones"),
     list_option(
         "--exclude",
         "skip the volumes with this name, ID or pattern; with --all-volumes and --server, also such servers",
@@ -105,7 +121,6 @@ OBJECT_NAME = text_arg(
     [
         Option(
             "--daily-at",
-            was="--at",
             type=argument_type(parse_time_of_day),
             metavar="TIME",
             help="run each day at this time (default: 02:00)",
@@ -134,7 +149,7 @@ OBJECT_NAME = text_arg(
         },
     ),
 )
-def schedule(arguments: argparse.Namespace) -> int:
+def schedule(arguments: ScheduleOptions) -> int:
     """Schedule backups by creating or changing a VolumeBackupPolicy.
 
     The --keep options set the retention. Without them, all backups are kept. If the
@@ -190,18 +205,18 @@ def schedule(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _build_selector(arguments: argparse.Namespace) -> Raw:
+def _build_selector(arguments: ScheduleOptions) -> Raw:
     selector = selector_of(arguments.volumes)
     if arguments.server:
         selector["servers"] = _server_pattern(arguments.server)
     selector = deep_merge(selector, {"metadata": dict(arguments.property) or None})
-    labels = arguments.claims
-    if stateful_set := vars(arguments).get("statefulset"):
+    labels = arguments.selector
+    if stateful_set := arguments.statefulset:
         labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
     selector = deep_merge(selector, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
-    if arguments.all and selector.keys() - {"servers"}:
+    if arguments.all_volumes and selector.keys() - {"servers"}:
         raise InvalidSpec("specify --all-volumes or names, not both")
-    return {"volumeNames": ["*"], **selector} if arguments.all else selector
+    return {"volumeNames": ["*"], **selector} if arguments.all_volumes else selector
 
 
 def _server_pattern(words: list[str]) -> Raw:
@@ -210,33 +225,37 @@ def _server_pattern(words: list[str]) -> Raw:
     return {field: it for field, it in (("ids", ids), ("names", names)) if it}
 
 
-def _with_exclusion(spec: Raw, arguments: argparse.Namespace) -> Raw:
+def _with_exclusion(spec: Raw, arguments: ScheduleOptions) -> Raw:
     """Replace selector.exclude. Command lines of version 0.5.0 exclude only volumes, and must not begin to leave out
     servers. So that needs --all-volumes with --server, or a policy for a whole project that already excludes some."""
     selector = spec.get("selector") or {}
     exclude = selector_of(arguments.exclude)
     selects_both = "*" in selector.get("volumeNames", ()) and selector.get("servers")
-    if selects_both and (arguments.all or value_at(selector, "exclude.servers")):
+    if selects_both and (arguments.all_volumes or value_at(selector, "exclude.servers")):
         exclude["servers"] = _server_pattern(arguments.exclude)
     elif selects_both:
         say("Warning: --exclude matches only volumes here. For servers too, add --all-volumes and --server.")
     return spec | {"selector": selector | {"exclude": exclude}}
 
 
-def _default_policy_name(arguments: argparse.Namespace) -> str:
-    values = (*(arguments.claims or {}).values(), *(value for _, value in arguments.property))
-    first = "all" if arguments.all else next(iter((*arguments.volumes, *arguments.server, *values)), None)
-    first = vars(arguments).get("statefulset") or first
+def _default_policy_name(arguments: ScheduleOptions) -> str:
+    values = (*(arguments.selector or {}).values(), *(value for _, value in arguments.property))
+    first = "all" if arguments.all_volumes else next(iter((*arguments.volumes, *arguments.server, *values)), None)
+    first = arguments.statefulset or first
     if first is None:
         raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank schedule --help` has examples")
     return str(new_object(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
 
 
-def _cron_of(arguments: argparse.Namespace) -> str | None:
-    return f"{arguments.at.minute} {arguments.at.hour} * * *" if arguments.at is not None else arguments.cron
+def _cron_of(arguments: ScheduleOptions) -> str | None:
+    return (
+        f"{arguments.daily_at.minute} {arguments.daily_at.hour} * * *"
+        if arguments.daily_at is not None
+        else arguments.cron
+    )
 
 
-def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
+def _with_options(spec: Raw, arguments: ScheduleOptions) -> Raw:
     if arguments.exclude:
         spec = _with_exclusion(spec, arguments)
     overrides = {
@@ -264,7 +283,7 @@ def _cost_line(spec: Raw) -> tuple[str, object]:
     return "Root disks:", value_at(spec, _ROOT_DISKS) and f"{ROOT_DISK_COST} --no-root-disk leaves them out."
 
 
-def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argparse.Namespace) -> Raw:
+def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: ScheduleOptions) -> Raw:
     if not selector:
         raise InvalidSpec(
             f"there is no policy {arguments.name}; to create it, name what to back up, or use --all-volumes"
@@ -279,7 +298,7 @@ def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argpars
     return spec
 
 
-def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: argparse.Namespace) -> Raw:
+def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: ScheduleOptions) -> Raw:
     before = _with_root_disks(old["spec"], choice=None)
     exclusions = {field: before.get("selector", {}).get(field) for field in EXCLUSION_FIELDS}
     selected = {field: it for field, it in before.get("selector", {}).items() if it and field not in exclusions}
@@ -310,14 +329,14 @@ def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: 
     return spec
 
 
-def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
+def _print_yaml(name: str, selector: Raw, arguments: ScheduleOptions) -> int:
     """Print a new policy as YAML without creating it. Unless --statefulset is given, this needs no cluster."""
     try:
         backend = (
             None if arguments.bank and arguments.credentials else OperatorBackend(cluster_of(arguments), arguments)
         )
     except InvalidSpec:
-        if any(vars(arguments)[each] for each in CLUSTER_OPTIONS[1:]):
+        if arguments.context or arguments.kubeconfig:
             raise
         say("There is no kubeconfig. Check the names of the bank and the Secret, or use --bank and --credentials.")
         backend = None
@@ -368,7 +387,7 @@ def spec_changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
         yield "Changes:", f"{field} from {_format_value(before.get(field))} to {_format_value(after.get(field))}"
 
 
-def _save_policy(backend: OperatorBackend, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+def _save_policy(backend: OperatorBackend, old: Raw | None, body: Raw, arguments: ScheduleOptions) -> Raw | None:
     """Create or change the policy, asking first if backups could be deleted. Return None if the user declines."""
     cluster, name = backend.cluster, body["metadata"]["name"]
     if old is None:

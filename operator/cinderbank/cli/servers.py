@@ -12,13 +12,11 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say, say_verbatim
-from cinderbank.cli.server_backups import server_backups as server_backups
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
 from cinderbank.client.restore.plan_volumes import ServerPlanner
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.server_build import BUILD_TIMEOUT_SECONDS as BUILD_TIMEOUT_SECONDS
 from cinderbank.client.restore.server_build import ServerBuilder
 from cinderbank.client.restore.server_plan import (
     ServerOptions,
@@ -135,16 +133,15 @@ def build_servers(
 
 
 def server_options(request: ServerRequest) -> ServerOptions:
-    given = vars(request)  # the callers of earlier releases pass only some options
     return ServerOptions(
-        flavor=given.get("flavor"),
-        image=given.get("image"),
-        key_name=given.get("key_name"),
-        networks=given.get("network"),
-        security_groups=given.get("security_group"),
-        flavor_map=dict(given.get("map_flavor", ())),
-        network_map=dict(given.get("map_network", ())),
-        security_group_map=dict(given.get("map_security_group", ())),
+        flavor=request.flavor,
+        image=request.image,
+        key_name=request.key_name,
+        networks=request.network,
+        security_groups=request.security_group,
+        flavor_map=dict(request.map_flavor),
+        network_map=dict(request.map_network),
+        security_group_map=dict(request.map_security_group),
     )
 
 

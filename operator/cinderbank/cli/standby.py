@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-import argparse
 import math
 import sys
 import time
 from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
 
 from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend
+from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, suggest
@@ -28,10 +30,11 @@ from cinderbank.cli.command import (
     pair_option,
 )
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
+from cinderbank.cli.option_types import Pairs
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.restore.confirm import confirm
-from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
+from cinderbank.cli.restore.shared_options import MAPPING_OPTIONS, MappingOptions
 from cinderbank.cli.schedule import OBJECT_NAME, spec_changes
 from cinderbank.client.advice import find_problems
 from cinderbank.client.cluster import Cluster, title
@@ -42,9 +45,28 @@ from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.model import API_VERSION
 
 
+@dataclass(frozen=True, kw_only=True)
+class StandbyOptions(BackendOptions, MappingOptions):
+    volumes: list[str]
+    pvc: list[str]
+    all_pvcs: bool
+    all_volumes: bool
+    exclude: list[str]
+    site: str | None
+    tag: Pairs
+    name: str | None
+    volume_type: str | None
+    availability_zone: str | None
+    delta: bool
+    max_lag: timedelta | None
+    accept_new_volumes: bool
+    set: Pairs
+
+
 @options(
+    StandbyOptions,
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a backed-up volume"),
-    list_option("--pvc", "keep a standby of this PersistentVolumeClaim (PVC)", "[NAMESPACE/]NAME", was="--claim"),
+    list_option("--pvc", "keep a standby of this PersistentVolumeClaim (PVC)", "[NAMESPACE/]NAME"),
     Option(
         "--all-pvcs", action="store_true", help="keep a standby of every PVC of this namespace, including future ones"
     ),
@@ -55,8 +77,8 @@ from cinderbank.model import API_VERSION
     Option("--site", type=SITE_NAME, help="the site to follow (default: the only other site in the bank)"),
     pair_option("--tag", "NAME=VALUE", "use only backups with this tag"),
     Option("--name", type=OBJECT_NAME, help="name of the VolumeStandby (default: the site)"),
-    Option("--volume-type", was="--type", help="volume type of the standby volumes"),
-    Option("--availability-zone", was="--zone", help="availability zone of the standby volumes"),
+    Option("--volume-type", metavar="TYPE", help="volume type of the standby volumes"),
+    Option("--availability-zone", metavar="ZONE", help="availability zone of the standby volumes"),
     *MAPPING_OPTIONS,
     Option("--delta", action="store_true", help="start from clones of this site's old volumes (docs/delta.md)"),
     Option(
@@ -83,7 +105,7 @@ from cinderbank.model import API_VERSION
         },
     ),
 )
-def standby(arguments: argparse.Namespace) -> int:
+def standby(arguments: StandbyOptions) -> int:
     """Keep volumes ready for a fast failover, by creating or changing a VolumeStandby.
 
     Run it at the recovery site. `cinderbank restore` then takes these volumes
@@ -139,7 +161,7 @@ def standby(arguments: argparse.Namespace) -> int:
     return code
 
 
-def _save_standby(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+def _save_standby(cluster: Cluster, old: Raw | None, body: Raw, arguments: StandbyOptions) -> Raw | None:
     if old is None:
         return cluster.create(body)
     before, after = (VolumeStandbySpec.read(each["spec"], "spec") for each in (old, body))

@@ -3,27 +3,21 @@ backticks and without the options for bank, cloud and cluster, which the CLI add
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 import shlex
 from collections.abc import Iterable, Mapping
 
 from cinderbank.cli import registry
-from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, FILE_VARIABLE, ClusterBank, is_path_or_url
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank, is_path_or_url
 from cinderbank.cli.command import flatten_options
 from cinderbank.cli.help_cache import cached_help
+from cinderbank.cli.option_types import BankNameOptions, BankOptions, CloudOptions, ClusterOptions, CommandOptions
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl|ceph) ([^`]+)`")
-_CLOUD_ARGS = ("clouds", "cloud")
-_FLAG_ALIASES = {
-    "-n": "--namespace",
-    "-A": "--namespace",
-    "--all-namespaces": "--namespace",
-    "--clouds": "--clouds-file",
-    "--cloud": "--os-cloud",
-}
+_NAMESPACE_FLAGS = frozenset({"-n", "-A", "--all-namespaces"})
+"""A command with one of these gets no --namespace."""
 
 
 def shell_line(words: Iterable[str]) -> str:
@@ -44,7 +38,7 @@ def _bytes_of(character: str) -> bytes:
     return character.encode(errors="surrogateescape" if "\udc80" <= character <= "\udcff" else "replace")
 
 
-def complete_commands(advice: str, arguments: argparse.Namespace) -> str:
+def complete_commands(advice: str, arguments: CommandOptions) -> str:
     """Add the current bank, cloud and cluster options to each command in `advice` that accepts and lacks them."""
 
     def add_flags(found: re.Match[str]) -> str:
@@ -52,49 +46,47 @@ def complete_commands(advice: str, arguments: argparse.Namespace) -> str:
         if "--help" in words or found[1] == "ceph":
             return found[0]
         wanted = _kubectl_flags(words, arguments) if found[1] == "kubectl" else _cinderbank_flags(words, arguments)
-        present = {_canonical_flag(word.lstrip("$'").partition("=")[0]) for word in words}
-        flags = {_canonical_flag(f"--{name}"): value for name, value in wanted.items()}
-        extra = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
+        present = {word.lstrip("$'").partition("=")[0] for word in words}
+        if present & _NAMESPACE_FLAGS:
+            present.add("--namespace")
+        extra = [f"{flag}={value}" for flag, value in wanted.items() if value and flag not in present]
         head, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
         return f"{head} {shell_line(extra)}{dashes}{rest}`" if extra else found[0]
 
     return COMMAND.sub(add_flags, advice)
 
 
-def _canonical_flag(flag: str) -> str:
-    return _FLAG_ALIASES.get(flag, flag)
+def _cluster_flags(arguments: CommandOptions) -> Mapping[str, object]:
+    return arguments.cluster_flags if isinstance(arguments, ClusterOptions) else {}
 
 
-def _pick(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, object]:
-    return {name: vars(arguments).get(name) for name in names}
+def _kubectl_flags(words: list[str], arguments: CommandOptions) -> Mapping[str, object]:
+    return _cluster_flags(arguments) if len(words) > 1 else {}  # a bare verb is not meant to be run
 
 
-def _kubectl_flags(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
-    return _pick(arguments, CLUSTER_OPTIONS) if len(words) > 1 else {}  # a bare verb is not meant to be run
-
-
-def _cinderbank_flags(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
+def _cinderbank_flags(words: list[str], arguments: CommandOptions) -> Mapping[str, object]:
     name = registry.split(words).name
     if name in registry.GROUPS or name in registry.SERVICES:
         return {}
-    offered = {each.attribute: each for each in flatten_options(cached_help(name).options) if each.is_offered}
-    place = vars(arguments).get("bank")
+    declared = flatten_options(cached_help(name).options)
+    offered = {flag: each for each in declared if not each.is_hidden for flag in each.names}
+    place = arguments.bank if isinstance(arguments, BankOptions | BankNameOptions) else None
     bank = (place.name if isinstance(place, ClusterBank) else place) or ""
     is_file = not isinstance(place, str | ClusterBank | None) or is_path_or_url(str(bank))
     # The metavar says whether --bank takes a bank file, the name of a BackupBank, or both.
-    takes = offered["bank"].how["metavar"] if "bank" in offered else ""
+    takes = offered["--bank"].how["metavar"] if "--bank" in offered else ""
     if name == "bank key generate" or (name == "get" and words[1:2] != ["volumes"]):
         takes = ""
-    if takes and "target" in vars(arguments):  # a copy has two banks, and the advice can be about either
+    if takes and isinstance(arguments, BankOptions) and arguments.has_two_banks:  # the advice can be about either
         return {}
+    wanted: dict[str, object]
     if is_file and takes in ("BANK", "FILE"):
         omits_bank = str(bank) == os.environ.get(FILE_VARIABLE) or redact(str(bank)) != str(bank)
-        wanted = {"bank": None if omits_bank else bank, **_pick(arguments, _CLOUD_ARGS)}
+        wanted = {"--bank": None if omits_bank else bank}
+        if isinstance(arguments, CloudOptions):
+            wanted |= arguments.cloud_flags
     else:
-        wanted = {
-            "bank": bank if takes in ("BANK", "NAME") and not is_file else None,
-            **_pick(arguments, CLUSTER_OPTIONS),
-        }
+        wanted = {"--bank": bank if takes in ("BANK", "NAME") and not is_file else None, **_cluster_flags(arguments)}
     if "--cluster" in words:  # `init` finds the operator's namespace
-        wanted.pop("namespace", None)
-    return {option: value for option, value in wanted.items() if option in offered}
+        wanted.pop("--namespace", None)
+    return {flag: value for flag, value in wanted.items() if flag in offered}

@@ -2,27 +2,34 @@
 
 from __future__ import annotations
 
-import argparse
 import errno
 import io
 import os
 import tarfile
 import time
+from dataclasses import dataclass
 
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import ClusterOptions, OutputOptions
 from cinderbank.cli.output.destination import Destination
 from cinderbank.cli.output.formats import json_text, say
 from cinderbank.client.diagnostics.support_bundle import collect_bundle
 
 
+@dataclass(frozen=True, kw_only=True)
+class SupportBundleOptions(ClusterOptions, OutputOptions):
+    file: str | None
+
+
 @options(
+    SupportBundleOptions,
     Option("file", nargs="?", metavar="FILE", help="the .tar.gz to create (default: a name with a timestamp)"),
     *CLUSTER,
     OUTPUT,
 )
-def support_bundle(arguments: argparse.Namespace) -> int:
+def support_bundle(arguments: SupportBundleOptions) -> int:
     """Collect diagnostics for a bug report in one archive.
 
     The archive contains the findings of `cinderbank doctor`, the objects and Events

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 
 from cinderbank.cli.cluster import cluster_of, suggest
 from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.suspension import namespaces_with_backups, site_to_suspend, suspend_backups, wait_for_policies
 
 
+@dataclass(frozen=True, kw_only=True)
+class SuspendOptions(ClusterOptions):
+    all_namespaces: bool
+    site: str | None
+
+
 @options(
+    SuspendOptions,
     Option("-A", "--all-namespaces", action="store_true", help="suspend every namespace that has a writable bank"),
     Option("--site", metavar="NAME", help="name of this site, if the banks of a namespace use several"),
     *CLUSTER,
 )
-def suspend(arguments: argparse.Namespace) -> int:
+def suspend(arguments: SuspendOptions) -> int:
     """Suspend the scheduled backups of a namespace at this site.
 
     Use it while the applications run at another site. No policy of the namespace

@@ -24,7 +24,6 @@ AS_OF_HELP = (
 )
 BUCKET_TIME = Option(
     "--bucket-time",
-    was="--at",
     type=parse_moment,
     metavar="TIME",
     help="read a point-in-time view of the versioned bucket, for example from before an attack;"

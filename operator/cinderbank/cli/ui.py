@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 import signal
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
 from functools import partial
 
 from cinderbank.cli.bank_config.file import open_backup, open_bank
@@ -14,6 +14,7 @@ from cinderbank.cli.bank_config.from_cluster import load_bank_file
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, Option, options
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import TEAM_ADVICE
 from cinderbank.errors import Forbidden, Unavailable
@@ -27,12 +28,18 @@ from cinderbank.ui.guestfs_appliance import Appliance
 from cinderbank.ui.server import UiServer
 
 
+@dataclass(frozen=True, kw_only=True)
+class UiOptions(ClusterOptions):
+    port: int
+
+
 @options(
+    UiOptions,
     Option("--port", type=int, default=0, help="the port on 127.0.0.1 (default: a free one)"),
     Option("-n", "--namespace", help="show only this namespace (default: all, or that of the context)"),
     *CLUSTER[1:],
 )
-def ui(arguments: argparse.Namespace) -> int:
+def ui(arguments: UiOptions) -> int:
     """Serve the web UI on localhost, to view and manage volumes and backups.
 
     The web UI has the permissions of your kubeconfig. It shows all namespaces if
@@ -80,7 +87,7 @@ def _interrupts_deferred() -> Iterator[None]:
 
 
 @contextmanager
-def open_volume(arguments: argparse.Namespace, source: BackupLocation) -> Iterator[GuestVolume]:
+def open_volume(arguments: ClusterOptions, source: BackupLocation) -> Iterator[GuestVolume]:
     """Open a backup for file-level restore with the user's own permissions. Raises CinderbankError."""
     require_guestfish()
     location = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
+from typing import Self
 
-from cinderbank.cli.backends.select import LOCAL, TIMEOUT, open_backend
+from cinderbank.cli.backends.options import BackendOptions
+from cinderbank.cli.backends.select import LOCAL, TIMEOUT, choose_backend, open_backend
 from cinderbank.cli.cluster import OBJECTS
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 
 
-@options(OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)
-def wait(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class WaitOptions(BackendOptions):
+    objects: list[str]
+
+    def checked(self) -> Self:
+        return choose_backend(self)
+
+
+@options(WaitOptions, OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)
+def wait(arguments: WaitOptions) -> int:
     """Show the progress of backups and restores until they finish.
 
     Unlike the --wait option, this command keeps waiting while you fix a problem.

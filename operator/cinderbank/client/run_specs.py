@@ -16,10 +16,10 @@ from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 
 @dataclass(kw_only=True)
 class RunRequest:
-    """What backup and restore requests share. Fields are named after the CLI's options; `claim` is --pvc."""
+    """What backup and restore requests share. Fields are named after the CLI's options."""
 
     volumes: Sequence[str] = ()
-    claim: Sequence[str] = ()
+    pvc: Sequence[str] = ()
     tag: Sequence[tuple[str, str]] = ()
     set: Sequence[tuple[str, str]] = ()
     bank: str | None = None
@@ -42,9 +42,9 @@ class UserRestoreRequest(RunRequest):
     """`as_of` as the user typed it."""
     site: str | None = None
     name: str | None = None
-    to_claim: str | None = None
-    type: str | None = None
-    zone: str | None = None
+    to_pvc: str | None = None
+    volume_type: str | None = None
+    availability_zone: str | None = None
     size_gib: int | None = None
     map_namespace: Sequence[tuple[str, str]] = ()
     map_class: Sequence[tuple[str, str]] = ()
@@ -60,13 +60,18 @@ class UserRestoreRequest(RunRequest):
     def options(self, option: str = "") -> list[str]:
         """Return the options for a suggested command with the same sources and targets. `option` selects its run."""
         as_of = None if option.startswith("--as-of") or not self.as_of else self.as_of.isoformat()
-        given = {"site": self.site, "as-of": as_of, "volume-type": self.type, "availability-zone": self.zone}
+        given = {
+            "site": self.site,
+            "as-of": as_of,
+            "volume-type": self.volume_type,
+            "availability-zone": self.availability_zone,
+        }
         given |= {
             "standby": self.standby,
             "delta-from": self.delta_from,
             "credentials": format_credentials(self.credentials) if self.credentials else "",
         }
-        given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
+        given |= {"name": self.name, "to-pvc": self.to_pvc, "size-gib": str(self.size_gib or "")}
         pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
         args = [f"--{name}={value}" for name, value in given.items() if value]
         if self.delta:
@@ -81,7 +86,7 @@ STANDBY_MODES = {"auto": "Auto", "never": "Never", "as-is": "AsIs"}
 def backup_specs(arguments: UserBackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
     """Return the spec of a VolumeBackup for each volume and PVC of the request. Raises InvalidSpec."""
     sources = {name: _volume_selector(name) for name in arguments.volumes}
-    sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.claim}
+    sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.pvc}
     return {label: backup_spec(arguments, source, bank, credentials) for label, source in sources.items()}
 
 
@@ -115,21 +120,21 @@ def restore_specs(arguments: UserRestoreRequest, bank: str, credentials: Raw, na
 def requested_pvcs(arguments: UserRestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     """Return the source namespace and name of each --pvc, by the name that it gets here. Raises InvalidSpec."""
     found = _parse_pvcs(arguments, namespace).values()
-    if arguments.to_claim and len(found) > 1:
+    if arguments.to_pvc and len(found) > 1:
         raise InvalidSpec(f"--to-pvc is for one PVC, but this command restores {len(found)}")
-    return {arguments.to_claim or source[1]: source for source in found}
+    return {arguments.to_pvc or source[1]: source for source in found}
 
 
 def _parse_pvcs(arguments: UserRestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     found, taken = {}, dict[str, str]()
-    for given in arguments.claim:
+    for given in arguments.pvc:
         old, _, name = given.rpartition("/")
         if taken.setdefault(name, given) != given:
             raise InvalidSpec(
                 f"--pvc: {taken[name]} and {given} would both become the PVC {name!r} of this namespace; restore each"
                 " with a command of its own, and with --namespace or --to-pvc"
             )
-        if (new := _mapping_for(arguments, "namespace").get(old, namespace)) != namespace:
+        if (new := dict(arguments.map_namespace).get(old, namespace)) != namespace:
             raise InvalidSpec(f"--map-namespace {old}={new}: this restores into {namespace}; add --namespace {new}")
         found[given] = old or old_namespace(arguments, namespace), name
     return found
@@ -137,7 +142,7 @@ def _parse_pvcs(arguments: UserRestoreRequest, namespace: str) -> dict[str, tupl
 
 def old_namespace(arguments: UserRestoreRequest, namespace: str) -> str:
     """Return the namespace whose PVCs --map-namespace brings into this one. Raises InvalidSpec."""
-    mapping = _mapping_for(arguments, "namespace")
+    mapping = dict(arguments.map_namespace)
     found = [old for old, new in mapping.items() if new == namespace]
     if mapping and len(found) != 1:
         raise InvalidSpec(f"--map-namespace: this restores into {namespace}, so give exactly one OLD={namespace}")
@@ -145,13 +150,12 @@ def old_namespace(arguments: UserRestoreRequest, namespace: str) -> str:
 
 
 def mappings_of(arguments: UserRestoreRequest) -> Raw:
-    fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
-    return {field: found for field, subject in fields.items() if (found := _mapping_for(arguments, subject))}
-
-
-def _mapping_for(arguments: UserRestoreRequest, subject: str) -> dict[str, str]:
-    """Return the pairs of the option --map-SUBJECT. Callers from before these options have none."""
-    return dict(getattr(arguments, f"map_{subject}", ()))
+    mappings = {
+        "volumeType": arguments.map_type,
+        "availabilityZone": arguments.map_zone,
+        "storageClass": arguments.map_class,
+    }
+    return {field: dict(pairs) for field, pairs in mappings.items() if pairs}
 
 
 def pvc_spec(
@@ -167,22 +171,22 @@ def pvc_spec(
 def restore_spec(arguments: UserRestoreRequest, source: Raw, credentials: Raw) -> Raw:
     target = {
         "name": arguments.name,
-        "volumeType": arguments.type,
-        "availabilityZone": arguments.zone,
+        "volumeType": arguments.volume_type,
+        "availabilityZone": arguments.availability_zone,
         "sizeGiB": arguments.size_gib,
-        "persistentVolumeClaim": arguments.to_claim and {"name": arguments.to_claim},
+        "persistentVolumeClaim": arguments.to_pvc and {"name": arguments.to_pvc},
     }
     spec = deep_merge({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
     if mappings := mappings_of(arguments):
         spec["mappings"] = mappings
-    if mode := getattr(arguments, "standby", None):  # callers from before this option have none
-        spec["standby"] = STANDBY_MODES[mode]
-    if getattr(arguments, "delta", False):
+    if arguments.standby:
+        spec["standby"] = STANDBY_MODES[arguments.standby]
+    if arguments.delta:
         spec["delta"] = True
-    if (volume := getattr(arguments, "delta_from", None)) == "":
+    if arguments.delta_from == "":
         raise InvalidSpec("--delta-from is empty; give the name or ID of a volume, or use --delta")
-    if volume:
-        spec["deltaFrom"] = volume
+    if arguments.delta_from:
+        spec["deltaFrom"] = arguments.delta_from
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:
         raise InvalidSpec("--set dryRun: use --dry-run instead")

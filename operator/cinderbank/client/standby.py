@@ -26,7 +26,7 @@ class StandbyRequest(UserRestoreRequest):
 
     @property
     def has_selection(self) -> bool:
-        return bool(self.volumes or self.claim or self.all_volumes or self.all_pvcs)
+        return bool(self.volumes or self.pvc or self.all_volumes or self.all_pvcs)
 
 
 def only_other_site(points: Iterable[Point], own_site: str) -> str:
@@ -46,14 +46,14 @@ def with_new_volumes_accepted(standby: Raw) -> Raw:
 
 def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
     """Return `before` with what the request specifies. A new selection replaces the old one. Raises InvalidSpec."""
-    if request.all_volumes and (request.volumes or request.claim or request.all_pvcs):
+    if request.all_volumes and (request.volumes or request.pvc or request.all_pvcs):
         raise InvalidSpec("--all-volumes cannot be combined with volumes, --pvc or --all-pvcs")
     mapped = [old for old, new in request.map_namespace if new == namespace]
     if request.map_namespace and not (mapped and request.all_pvcs):
         raise InvalidSpec(f"--map-namespace needs --all-pvcs and the form OLD={namespace}; or use --pvc OLD/NAME")
     selector = {
         "volumes": [each.lower() if is_uuid(each.lower()) else each for each in request.volumes] or None,
-        "pvcs": [*request.claim] or None,
+        "pvcs": [*request.pvc] or None,
         "namespaces": (mapped or [namespace]) if request.all_pvcs else None,
     }
     narrowed = {"exclude": [*request.exclude], "tags": dict(request.tag)}
@@ -62,8 +62,8 @@ def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
         "bankRef": request.bank and {"name": request.bank},
         "cloudCredentialsRef": request.credentials,
         "selector": {**(selector if request.has_selection else {}), **{k: v for k, v in narrowed.items() if v}},
-        "volumeType": request.type,
-        "availabilityZone": request.zone,
+        "volumeType": request.volume_type,
+        "availabilityZone": request.availability_zone,
         "mappings": mappings_of(request),
         "delta": request.delta,
         "maxLag": request.max_lag and format_spec_duration(request.max_lag),

@@ -80,7 +80,10 @@ class RestoreForm(ApiModel):
     def to_spec(self) -> Raw:
         backup = self.backup
         request = UserRestoreRequest(
-            name=self.name or None, type=self.volume_type or None, zone=self.zone or None, to_claim=self.claim or None
+            name=self.name or None,
+            volume_type=self.volume_type or None,
+            availability_zone=self.zone or None,
+            to_pvc=self.claim or None,
         )
         selection: Raw = {"backupID": backup.backup_id, "site": backup.site}
         if self.newest_of:

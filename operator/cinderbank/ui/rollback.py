@@ -1,4 +1,4 @@
-"""Rolls a PVC back to one backup, and other PVCs to the same run, with the set that `restore --replace` creates."""
+"""Rolls a PVC back to one backup, and other PVCs to the same run, with the set that `cinderbank rollback` creates."""
 
 from __future__ import annotations
 

@@ -23,18 +23,14 @@ def listed_flags(text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("command", registry.documented_commands())
-def test_the_help_lists_each_name_once_in_a_short_group_and_old_spellings_last(command: str) -> None:
+def test_the_help_lists_each_name_once_in_a_short_group(command: str) -> None:
     declared = options_of(registry.load(command))
     assert max(map(len, group_options(command, declared).values())) <= MAX_UNGROUPED
     text = help_of(command).partition("\nExamples:\n")[2]
-    old = text.partition("\nold spellings:\n")[2]
-    assert "\n\n" not in old
     expected = ["-h", "--help"]
     for option in declared:
         if not option.is_hidden and not option.is_positional:
             expected += option.names
-        if option.was or option.successor:
-            assert option.names[-1] in listed_flags(old)
     assert sorted(listed_flags(text)) == sorted(expected)
 
 
@@ -50,11 +46,10 @@ def test_the_usage_line_has_the_arguments_and_the_required_options() -> None:
     assert help_of("bank import").startswith("usage: cinderbank bank import FILE --name NAME [OPTIONS]\n")
 
 
-def test_internal_commands_and_old_spellings_are_the_last_commands(capsys: pytest.CaptureFixture[str]) -> None:
+def test_internal_commands_are_the_last_commands(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--help"]) == 0
-    *_, internal, old = capsys.readouterr().out.partition("\n\nExamples:")[0].split("\n\n")
+    *_, internal = capsys.readouterr().out.partition("\n\nExamples:")[0].split("\n\n")
     assert internal.startswith("Internal commands:") and "\n  job " in internal
-    assert old.startswith("Old spellings:") and "\n  bank key rotate " in old
 
 
 def test_the_reference_describes_each_option_once_and_leads_each_command_to_it() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import os
 import shlex
 import subprocess
@@ -56,7 +55,7 @@ def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_pa
     [("job", "kopf kubernetes openstack"), ("bank list", "kopf kubernetes openstack"), ("restore", "kopf openstack")],
 )
 def test_a_command_imports_only_what_it_needs(name, unneeded):
-    code = f"import sys; from cinderbank.cli import table; table.load({name!r}); print(*sys.modules)"
+    code = f"import sys; from cinderbank.cli import registry; registry.load({name!r}); print(*sys.modules)"
     path = os.pathsep.join(filter(None, sys.path))
     loaded = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
     others = {
@@ -89,7 +88,7 @@ def test_help_and_the_completion_of_words_import_no_library(words):
 def test_the_stored_help_is_that_of_the_command(name):
     """If not, run `make crds`."""
     function = registry.load(name)
-    real = build_parser(name, inspect.getdoc(function), vars(function)["options"])
+    real = build_parser(name, function.description, function.declared)
     assert build_parser(name, *cached_help(name)).format_help() == real.format_help()
 
 
@@ -123,11 +122,34 @@ def test_every_help_has_examples_that_parse(name, bank_file, capsys):
         line = registry.split(list(takewhile(lambda word: word not in ("|", ">", "&", ")"), words)))
         function = registry.load(line.name)
         parse(line.name, function, line.arguments)
-        current = {flag for each in options_of(function) for flag in each.names if flag != each.was}
-        assert {word for word in line.arguments if word.startswith("--")} <= current
     assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize("name", registry.documented_commands())
 def test_every_argument_has_a_help_text(name):
     assert [each.names for each in options_of(registry.load(name)) if not each.how.get("help")] == []
+
+
+@pytest.mark.parametrize(
+    ("words", "line"),
+    [
+        ("bakup db", "cinderbank: there is no command 'bakup'. Did you mean `cinderbank backup`?"),
+        ("-n shop Restore", "cinderbank: there is no command 'Restore'. Did you mean `cinderbank restore`?"),
+        ("prune", "cinderbank: there is no command 'prune'. Did you mean `cinderbank bank prune`?"),
+        ("bank ls", "cinderbank bank: there is no command 'ls'. Did you mean `cinderbank bank list`?"),
+        ("bank key ad", "cinderbank bank key: there is no command 'ad'. Did you mean `cinderbank bank key add`?"),
+        ("xyz", "cinderbank: there is no command 'xyz'. `cinderbank --help` lists the commands."),
+        (
+            "bank -o json list",
+            "cinderbank bank: there is no command '-o'. `cinderbank bank --help` lists the commands.",
+        ),
+    ],
+)
+def test_a_mistyped_command_gets_one_line(words, line, capsys):
+    assert ended(*words.split()) == 64
+    assert capsys.readouterr() == ("", f"{line}\n")
+
+
+def test_an_option_cannot_be_abbreviated(capsys):
+    assert ended("backup", "db", "--dry") == 64
+    assert "unrecognized arguments: --dry" in capsys.readouterr().err

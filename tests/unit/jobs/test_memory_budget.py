@@ -70,9 +70,9 @@ def test_the_cores_follow_the_affinity_and_the_cpu_limit(monkeypatch, tmp_path, 
 
 RESERVE_AT_EXIT = """
 import os, sys
-from cinderbank.cli import job
+from cinderbank.cli import job, main
 os._exit = lambda code: (bytes(900 << 20), sys.exit(0))
-job.run(sys.argv[1:])
+main(["job", *sys.argv[1:]])
 """
 
 

@@ -133,7 +133,7 @@ def test_a_bank_without_an_end_ends_the_job_alone(tmp_path: Path, limit: str, re
         back_up(server.store, CONTENT)
         server.rules.append(endless)
         job = check_of(tmp_path, server.url)
-        code = f"from cinderbank.cli import job; job.{limit}; job.run([{str(job)!r}])"
+        code = f"from cinderbank.cli import job, main; job.{limit}; main(['job', {str(job)!r}])"
         env = {**job_environment(tmp_path), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         ended = subprocess.run([sys.executable, "-c", code], env=env, capture_output=True, timeout=300)
     said = json.loads(ended.stdout.splitlines()[-1])

@@ -9,7 +9,7 @@ import pytest
 from openstack.connection import Connection
 
 from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
-from cinderbank.cli.servers import server_backups
+from cinderbank.cli.server_backups import server_backups
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.jobs.job import JobCloud

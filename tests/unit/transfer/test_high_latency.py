@@ -17,8 +17,9 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.interface import Body
 from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
-from cinderbank.cli.bank.export import Export, iter_pieces, open_sink
+from cinderbank.cli.bank.export import Export, iter_pieces
 from cinderbank.cli.bank_config.file import BankFile
+from cinderbank.cli.output.destination import Destination
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
@@ -137,7 +138,7 @@ def check(store: Distant, folder: Path) -> None:
 
 def export(store: Distant, folder: Path, workers: int | None = None) -> None:
     reader = BackupReader.open(store, SITE, BACKUP)
-    with open_sink(str(folder / "file"), len(CONTENT), overwrite=False) as sink:
+    with Destination(str(folder / "file"), if_exists=None).open(len(CONTENT)) as sink:
         Export(reader.geometry, iter_pieces(reader), sink, workers or reader.flight(6)).write_all(lambda done: None)
         sink.keep()
     assert (folder / "file").read_bytes() == CONTENT

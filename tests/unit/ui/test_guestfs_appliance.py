@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import base64
 import queue
 import signal
@@ -16,6 +15,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.ui import open_volume
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.ui.downloads import Downloads
@@ -117,7 +117,7 @@ def test_one_that_never_works_is_not_started_for_ever() -> None:
 @pytest.fixture
 def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FileBrowser]:
     monkeypatch.setenv("PATH", str(tmp_path))
-    arguments = argparse.Namespace(context=None, kubeconfig=str(tmp_path / "none"))
+    arguments = ClusterOptions(kubeconfig=str(tmp_path / "none"))
     with running(Appliance(partial(open_volume, arguments))) as machine:
         yield FileBrowser(machine, Downloads())
 

@@ -372,7 +372,7 @@ def _check_current_keys(store: ObjectStore, keys: Keyring | None, recorded_id: s
 
 
 def data_key_rows(store: ObjectStore, keys: Keyring | None = None) -> list[dict[str, Any]]:
-    """Return all data keys as `key ls` shows them, oldest first: ids only. `opened` is true when the configured keys
+    """Return all data keys as `key list` shows them, oldest first: ids only. `opened` is true when the configured keys
     unwrap it, and None when no key is configured. Reads only; works without a key."""
     listing = list_keys(store)
     newest = max(filter(listing.may_encrypt, listing.wrapped), default="")
@@ -482,21 +482,6 @@ def _ensure_current_data_key(keys: Keyring) -> None:
         keys.new_data_key(listing)
     else:  # an operator that lacks the recovery key may have created it since the removal began
         keys.wrap_to_read(current, listing)
-
-
-def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
-    """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent. Raises
-    as `add_kek` and `remove_kek`. Nothing is changed if `check_removal` fails, or the old KEK is the new one."""
-    extended = keys.holding([*keys.keks, new])
-    check_removal(extended, [old_id])
-    if new.id == old_id:
-        raise InvalidSpec(
-            f"key {old_id} cannot replace itself; create a new one with `cinderbank bank key generate FILE`",
-            reason="BankKeyInUse",
-        )
-    count = add_kek(keys, new)
-    remove_kek(extended, old_id)
-    return count
 
 
 def _data_keys_of_kek(listing: KeyListing, kek_id: str, was_removed: bool) -> list[str]:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import timedelta
 from functools import cached_property
 
@@ -17,6 +16,7 @@ from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
+from cinderbank.cli.backends.options import BackendOptions, FollowOptions
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import print_labeled, suggest
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
@@ -42,7 +42,7 @@ from cinderbank.client.restore.plan import COMMAND_ANNOTATION, RestorePlan, star
 from cinderbank.client.run_specs import with_team_defaults
 from cinderbank.client.standby import only_other_site
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
-from cinderbank.facts import BackupSelector, RunWarning, VolumeFacts
+from cinderbank.facts import RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
@@ -58,28 +58,27 @@ class OperatorBackend:
 
     is_local, listing_command = False, "cinderbank get points"
 
-    def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
+    def __init__(self, cluster: Cluster, arguments: BackendOptions) -> None:
         self.cluster, self._arguments = cluster, arguments
         self.namespace = cluster.namespace
-        self._is_without_bank = vars(arguments).get("standby") == "as-is"
+        self._is_without_bank = arguments.is_without_bank
 
     def for_bank(self, namespace: str, bank: str | None) -> OperatorBackend:
-        return OperatorBackend(
-            Cluster(self.cluster.api, namespace), argparse.Namespace(**vars(self._arguments) | {"bank": bank})
-        )
+        return OperatorBackend(Cluster(self.cluster.api, namespace), replace(self._arguments, bank=bank))
 
     def suggest(self, *words: str) -> str:
-        return suggest(argparse.Namespace(**vars(self._arguments) | {"namespace": self.namespace}), *words)
+        return suggest(replace(self._arguments, namespace=self.namespace), *words)
 
     @cached_property
     def _bank(self) -> Raw:
-        return self.cluster.bank(self._arguments.bank or value_at(vars(self._arguments), "credentials.clusterBank"))
+        return self.cluster.bank(self._arguments.bank or self._arguments.cluster_bank_of_credentials)
 
     @cached_property
     def _synced_bank(self) -> CatalogSyncResult:
-        """The BackupBank after a catalog sync. `get`, which changes nothing, and `--standby as-is` skip the sync."""
-        skips_sync = "kind" in vars(self._arguments) or self._is_without_bank
-        return CatalogSyncResult(self._bank) if skips_sync else sync_and_wait(self.cluster, self._bank)
+        """The BackupBank after a catalog sync, unless the command skips that."""
+        if self._arguments.syncs_catalog:
+            return sync_and_wait(self.cluster, self._bank)
+        return CatalogSyncResult(self._bank)
 
     def _list_backups(self) -> list[BackupRow]:
         read = from_cluster.list_up_to_standby if self._is_without_bank else from_cluster.list_in_cluster
@@ -153,15 +152,12 @@ class OperatorBackend:
         return BackupCandidates(self._list_backups(), self._backups_elsewhere(), may_lag=True)
 
     def _backups_elsewhere(self) -> list[Point]:
-        selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+        selector = replace(self._arguments.wanted_backups, site=None)
         return from_cluster.find_in_other_banks(self.cluster, self.bank_name, selector)
 
     def gaps(self) -> list[RunWarning]:
-        given = vars(self._arguments)
-        takes_newest = given.get("all") and not given.get("as_of") and not given.get("server")
-        needs_only_volumes = "kind" in given or given.get("claims") or takes_newest
         bank, outdated = self._synced_bank
-        return [*from_cluster.catalog_warnings(bank, newest_only=bool(needs_only_volumes)), *outdated]
+        return [*from_cluster.catalog_warnings(bank, newest_only=self._arguments.needs_only_newest), *outdated]
 
     def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
         return plan_restores(self.cluster, {label: self._with_backup_project(spec) for label, spec in specs.items()})
@@ -186,9 +182,9 @@ class OperatorBackend:
                 ]
                 lost += self._backups_elsewhere()
                 plans = [with_lost_warnings(it, lost) for it in plans]
-                if self._is_without_bank or vars(self._arguments).get("site"):
+                if self._is_without_bank or self._arguments.wanted_backups.site:
                     catalog = (it.point for it in from_cluster.list_in_cluster(self.cluster, self.bank_name))
-                    selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+                    selector = replace(self._arguments.wanted_backups, site=None)
                     plans = [*with_excluded_warnings(plans, catalog, selector)]
         return plans
 
@@ -248,7 +244,7 @@ class OperatorBackend:
         kube_context.announce()
         code = OK
         for raw in find_runs(self.cluster, names):
-            is_dry = vars(self._arguments).get("dry_run")
+            is_dry = self._arguments.dry_run
             refusal = cancel_refusal(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
@@ -284,8 +280,8 @@ def find_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
     return found
 
 
-def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
-    if vars(arguments).get("dry_run"):
+def start(cluster: Cluster, bodies: Iterable[Raw], arguments: FollowOptions, finish: Finish | None = None) -> int:
+    if arguments.dry_run:
         return _print_dry_run(list(bodies), arguments)
     return _create_all(cluster, map(cluster.create, bodies), arguments, finish)
 
@@ -293,7 +289,7 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
 def _create_all(
     cluster: Cluster,
     creating: Iterator[Raw],
-    arguments: argparse.Namespace,
+    arguments: FollowOptions,
     finish: Finish | None,
     skipped: Mapping[str, ObjectProblem] | None = None,
 ) -> int:
@@ -315,7 +311,7 @@ def _create_all(
     return OK
 
 
-def _print_dry_run(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
+def _print_dry_run(bodies: Sequence[Raw], arguments: FollowOptions) -> int:
     if arguments.output == "json":
         print_json({"items": bodies})
     else:
@@ -325,7 +321,7 @@ def _print_dry_run(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
 
 
 def _poll_states(
-    cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
+    cluster: Cluster, objects: list[Raw], arguments: FollowOptions, began: float | None = None
 ) -> Iterator[list[Raw]]:
     """Poll the objects, show their progress and yield them, until the command `has_waited_enough`."""
     progress = ProgressDisplay()
@@ -340,11 +336,11 @@ def _poll_states(
             return
 
 
-def has_waited_enough(objects: Iterable[Raw], arguments: argparse.Namespace, began: float, changed_at: float) -> bool:
+def has_waited_enough(objects: Iterable[Raw], arguments: FollowOptions, began: float, changed_at: float) -> bool:
     """Return True once --timeout has passed. Without that option, return True and say why if the operator or the API
     server has been silent for too long. Both times are monotonic."""
     if arguments.timeout:
-        return bool(time.monotonic() - began > arguments.timeout)
+        return time.monotonic() - began > arguments.timeout
     limit = IDLE_TIMEOUT_SECONDS if any(raw.get("status") for raw in objects) else FIRST_STATUS_TIMEOUT_SECONDS
     if time.monotonic() - changed_at <= limit:
         return False
@@ -356,7 +352,7 @@ def has_waited_enough(objects: Iterable[Raw], arguments: argparse.Namespace, beg
 def watch(
     cluster: Cluster,
     objects: list[Raw],
-    arguments: argparse.Namespace,
+    arguments: FollowOptions,
     is_done: Callable[[Raw], bool],
     began: float | None = None,
 ) -> list[Raw]:
@@ -369,7 +365,7 @@ def watch(
 def follow(
     cluster: Cluster,
     objects: list[Raw],
-    arguments: argparse.Namespace,
+    arguments: FollowOptions,
     gives_up: Callable[[Raw], bool],
     finish: Finish | None = None,
     all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
@@ -402,5 +398,5 @@ def follow(
     return TRY_AGAIN if running else code
 
 
-def _print_wait_hint(objects: Sequence[Raw], arguments: argparse.Namespace) -> None:
+def _print_wait_hint(objects: Sequence[Raw], arguments: FollowOptions) -> None:
     say(f"The work continues in the cluster. {suggest(arguments, 'wait', *map(title, objects))} shows its progress.")

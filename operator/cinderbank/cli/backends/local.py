@@ -6,7 +6,6 @@ backup follows it. docs/bank-cli.md describes the signals.
 
 from __future__ import annotations
 
-import argparse
 import hashlib
 import json
 import math
@@ -29,11 +28,13 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
+from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.bank_config.file import BankFile, open_bank_in
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, parse_path_or_url
 from cinderbank.cli.ceph_options import ceph_files
 from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import BUG, FAILED, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.option_types import first_given
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.server_backups import server_backups
@@ -77,12 +78,10 @@ class LocalBackend:
     is_local = True
     bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank list"
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
+    def __init__(self, arguments: BackendOptions) -> None:
         """Raises InvalidSpec for an option that needs a cluster, and for Ceph files that cannot be used."""
-        for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
-            if vars(arguments).get(option):
-                flag = {"claim": "--pvc", "to_claim": "--to-pvc"}.get(option, f"--{option}")
-                raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank configuration file")
+        if flag := first_given(arguments.kubernetes_flags):
+            raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank configuration file")
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier_runs: list[FileRecords] | None = None
@@ -109,7 +108,7 @@ class LocalBackend:
 
     @cached_property
     def _cloud(self) -> JobCloud:
-        return read_cloud(self._arguments.clouds, self._arguments.cloud, lambda text: say(f"Warning: {text}"))
+        return read_cloud(self._arguments.clouds_file, self._arguments.os_cloud, lambda text: say(f"Warning: {text}"))
 
     @cached_property
     def _store(self) -> Store:
@@ -125,7 +124,7 @@ class LocalBackend:
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
         if self._opened is None:
             connection = self._connection
-            at = vars(self._arguments).get("at")
+            at = self._arguments.bucket_time
             bank = open_bank_in(self._file, self._store, writes=True, creates=creates, at=at)
 
             def access() -> JobAccess:
@@ -180,13 +179,13 @@ class LocalBackend:
         return from_bank.volumes_in_bank(self._bank, site)
 
     def history(self) -> list[Point]:
-        return from_bank.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
+        return from_bank.history_in_bank(self._bank, self._arguments.wanted_backups.as_of)
 
     def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
         return from_bank.recent_in_bank(self._bank, volume_ids, max_age)
 
     def catalogue(self) -> BackupCandidates:
-        rows, self._gaps = from_bank.sample_bank(self._bank, MAX_SERVER_MANIFESTS, vars(self._arguments).get("as_of"))
+        rows, self._gaps = from_bank.sample_bank(self._bank, MAX_SERVER_MANIFESTS, self._arguments.wanted_backups.as_of)
         return BackupCandidates(rows)
 
     def suggest(self, *words: str) -> str:
@@ -259,10 +258,10 @@ class LocalBackend:
         skipped = [stuck[volume] for each in orders if (volume := _source_of(each.body)) in stuck]
         wanted = [each for each in orders if _source_of(each.body) not in stuck]
         # The specs of a set differ each time, so the options identify a repeated command.
-        options = [vars(self._arguments).get(each) for each in ("server", "tag", "description", "full", "set")]
+        options = self._arguments.set_identity
         sets = folder.begin_sets({"options": json.dumps(options)}, [it.body for it in wanted if "set" in it.asked])
         own, outdated, busy, _ = folder.begin_backups([it for it in wanted if "set" not in it.asked], datetime.now(UTC))
-        joined = folder.take_single_backups(sets.own) if vars(self._arguments).get("all") else []
+        joined = folder.take_single_backups(sets.own) if self._arguments.covers_project else []
         return CommandRuns([*own, *sets.own], [*outdated, *joined, *sets.outdated], [*busy, *sets.busy], skipped)
 
     def has_interrupted_runs(self) -> bool:
@@ -306,7 +305,7 @@ class LocalBackend:
 
     def cancel(self, names: Sequence[str]) -> int:
         runs = _take_named_runs(self._open()[1], names)
-        if vars(self._arguments).get("dry_run"):
+        if self._arguments.dry_run:
             say(f"These would be canceled: {' '.join(title(run.raw) for run in runs)}")
             return OK
         site, folder = self._lock_bank(backs_up=any(run.is_backup for run in runs))
@@ -339,7 +338,7 @@ def _run_and_report(
     site: Site,
     folder: RunFolder,
     begun: CommandRuns,
-    arguments: argparse.Namespace,
+    arguments: BackendOptions,
     problems: Mapping[str, ObjectProblem] | None = None,
 ) -> int:
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
@@ -444,14 +443,14 @@ def _warn_of_omissions(runs: Sequence[FileRecords]) -> None:
             say(f"Warning: {title(run.raw)}: {message}.")
 
 
-def _report_unfinished(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
+def _report_unfinished(runs: Sequence[FileRecords], arguments: BackendOptions) -> None:
     if runs:
-        values = dict(vars(arguments))
-        if values["bank"] and os.path.isdir(values["bank"]):  # the commands may be run in another directory
-            values["bank"] = Path(values["bank"]).absolute()
-        flags = {"--bank": values["bank"], "--clouds-file": values["clouds"], "--os-cloud": values["cloud"]}
+        bank = arguments.bank
+        if bank and os.path.isdir(bank):  # the commands may be run in another directory
+            bank = str(Path(bank).absolute())
+        flags = {"--bank": bank, **arguments.cloud_flags}
         options = [f"{flag}={value}" for flag, value in flags.items() if value]
-        options += [f"--bucket-time={format_exact_time(at)}"] if (at := vars(arguments).get("at")) else []
+        options += [f"--bucket-time={format_exact_time(at)}"] if (at := arguments.bucket_time) else []
         command_line = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {command_line}")

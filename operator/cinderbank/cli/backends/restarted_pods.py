@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from collections.abc import Sequence
 
+from cinderbank.cli.backends.options import FollowOptions
 from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
@@ -18,7 +18,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 READY_TIMEOUT_SECONDS = 600
 
 
-def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argparse.Namespace, began: float) -> int:
+def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: FollowOptions, began: float) -> int:
     """Wait for the Pods of rolled-back PVCs; return the exit code. --timeout counts from `began` (monotonic)."""
     restores = [PvcRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
     titles = {each.claim: each.title for each in restores if each.is_swap}

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import fields
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import TypeVar
 
@@ -14,10 +13,12 @@ from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend
-from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, FILE_VARIABLE, is_path_or_url
+from cinderbank.cli.backends.options import BackendOptions
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, is_path_or_url
 from cinderbank.cli.ceph_options import CEPH, first_ceph_option
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration_arg
+from cinderbank.cli.option_types import CommandOptions, first_given
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.run_specs import RunRequest
@@ -25,8 +26,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 
 R = TypeVar("R", bound=RunRequest)
-
-_CLUSTER_ARGS = ("bank", "credentials", "claim", "to_claim", "selector", *CLUSTER_OPTIONS)
+B = TypeVar("B", bound=BackendOptions)
 
 
 def _parse_seconds(given: str) -> float:
@@ -44,14 +44,12 @@ BANK = Option(
 CLOUD = (
     Option(
         "--clouds-file",
-        was="--clouds",
         type=Path,
         metavar="FILE",
         help="without Kubernetes: path of clouds.yaml (default: the standard locations)",
     ),
     Option(
         "--os-cloud",
-        was="--cloud",
         metavar="NAME",
         help="without Kubernetes: the cloud in clouds.yaml (default: OS_CLOUD, a sourced openrc, or the only cloud)",
     ),
@@ -68,34 +66,46 @@ LOCAL = (
 RUN_OPTIONS = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
-def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
-    return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in vars(arguments)})
+def request_of(kind: type[R], arguments: CommandOptions) -> R:
+    """Return a request with the options of the same names. Its other fields keep their defaults."""
+    shared = {each.name for each in fields(kind)} & {each.name for each in fields(arguments)}
+    return kind(**{name: getattr(arguments, name) for name in shared})
 
 
-def is_local(arguments: argparse.Namespace) -> bool:
-    """Return True if the command works without Kubernetes: the arguments name a bank file, path, URL or cloud. The bank
-    file variable and a bare directory name count too, unless a BackupBank would do the work."""
+def choose_backend(arguments: B) -> B:
+    """Return the options with `is_local` decided. Raises InvalidSpec for an option that a cluster cannot serve."""
     if _means_directory(arguments):
-        arguments.bank = f"./{arguments.bank}"  # suggested commands need the explicit path
-    if arguments.clouds or arguments.cloud or is_path_or_url(arguments.bank or ""):
+        arguments = replace(arguments, bank=f"./{arguments.bank}")  # suggested commands need the explicit path
+    if _is_local(arguments):
+        return replace(arguments, is_local=True)
+    _refuse_local_options(arguments)
+    return arguments
+
+
+def _is_local(arguments: BackendOptions) -> bool:
+    """Return True if the command works without Kubernetes: the options name a bank file, path, URL or cloud. The bank
+    file variable counts too, unless a BackupBank would do the work."""
+    if first_given(arguments.cloud_flags) or is_path_or_url(arguments.bank or ""):
         return True
-    if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CLUSTER_ARGS):
+    if not os.environ.get(FILE_VARIABLE) or arguments.bank or _refers_to_cluster(arguments):
         return False
-    if "has_backup_bank" not in arguments:
-        arguments.has_backup_bank = _has_backup_bank(arguments)
-    return not arguments.has_backup_bank
+    return not _has_backup_bank(arguments)
 
 
-def _means_directory(arguments: argparse.Namespace) -> bool:
+def _refers_to_cluster(arguments: BackendOptions) -> bool:
+    return arguments.selects_pvcs or first_given(arguments.kubernetes_flags) is not None
+
+
+def _means_directory(arguments: BackendOptions) -> bool:
     """Return True if --bank is a bare directory name. A BackupBank of that name wins: the directory may be a copy."""
     name = arguments.bank
     if not name or is_path_or_url(name) or not os.path.isdir(name):
         return False
-    if arguments.clouds or arguments.cloud:
+    if first_given(arguments.cloud_flags):
         return True
     from cinderbank.stores.directories import is_bank_or_empty
 
-    if any(vars(arguments).get(each) for each in _CLUSTER_ARGS if each != "bank") or not is_bank_or_empty(name):
+    if _refers_to_cluster(arguments) or not is_bank_or_empty(name):
         return False
     try:
         return all(raw["metadata"]["name"] != name for raw in cluster_of(arguments).all(BACKUP_BANK))
@@ -106,24 +116,21 @@ def _means_directory(arguments: argparse.Namespace) -> bool:
         raise
 
 
-def refuse_bucket_time_in_cluster(arguments: argparse.Namespace) -> None:
-    if (at := vars(arguments).get("at")) and not is_local(arguments):
+def _refuse_local_options(arguments: BackendOptions) -> None:
+    if at := arguments.bucket_time:
         raise InvalidSpec(
             "in a cluster, --bucket-time is a setting of the BackupBank. Create a second BackupBank for the bucket with"
             f" `cinderbank init --bank before --bucket-time {format_exact_time(at)} ...`, and add --bank before to this command"
             " (docs/stolen-keys.md). --as-of selects an older backup"
         )
-
-
-def refuse_ceph_in_cluster(arguments: argparse.Namespace) -> None:
-    if (option := first_ceph_option(arguments)) and not is_local(arguments):
+    if option := first_ceph_option(arguments):
         raise InvalidSpec(
             f"{option} applies only without Kubernetes; add --bank FILE, or remove it. In a cluster, the operator gets"
             " its keys from the chart's value `ceph.clusters` (docs/ceph.md)"
         )
 
 
-def _has_backup_bank(arguments: argparse.Namespace) -> bool:
+def _has_backup_bank(arguments: BackendOptions) -> bool:
     try:
         found = any((cluster := cluster_of(arguments)).all(BACKUP_BANK))
     except InvalidSpec:  # there is no kubeconfig, or cinderbank is not installed
@@ -140,11 +147,9 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
 
 
 @contextmanager
-def open_backend(arguments: argparse.Namespace) -> Iterator[Backend]:
-    """Yield the local or the cluster backend, as the arguments select. Raises InvalidSpec."""
-    refuse_bucket_time_in_cluster(arguments)
-    refuse_ceph_in_cluster(arguments)
-    if is_local(arguments):
+def open_backend(arguments: BackendOptions) -> Iterator[Backend]:
+    """Yield the local or the cluster backend, as `choose_backend` has decided. Raises InvalidSpec."""
+    if arguments.is_local:
         from cinderbank.cli.backends.local import LocalBackend  # its SDKs take a second to load
 
         kube_context.forget()

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from datetime import datetime
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, int_arg, text_arg
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.time_options import parse_moment
 from cinderbank.client.catalog.from_bank import find_volumes_named
 from cinderbank.client.times import TIME_EXAMPLES, format_local_and_utc
@@ -65,10 +67,21 @@ FILTER = (
 )
 
 
-def open_for_maintenance(arguments: argparse.Namespace, *, writes: bool) -> AbstractContextManager[StoredBank]:
-    """Open the bank of a command that has `LISTINGS_ARE_CURRENT`. Scripts may pass arguments without it."""
-    is_confirmed = getattr(arguments, "listings_are_current", False)
-    return open_bank(arguments.bank, writes=writes, listings_are_current=is_confirmed)
+@dataclass(frozen=True, kw_only=True)
+class MaintenanceOptions(BankOptions, OutputOptions):
+    listings_are_current: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class FilterOptions(BankOptions, OutputOptions):
+    site: str | None
+    volume: str | None
+    since: datetime | None
+    until: datetime | None
+
+
+def open_for_maintenance(arguments: MaintenanceOptions, *, writes: bool) -> AbstractContextManager[StoredBank]:
+    return open_bank(arguments.bank, writes=writes, listings_are_current=arguments.listings_are_current)
 
 
 def resolve_volume_ids(bank: StoredBank, given: str, site: str | None) -> list[VolumeId]:
@@ -76,7 +89,7 @@ def resolve_volume_ids(bank: StoredBank, given: str, site: str | None) -> list[V
     return [VolumeId(given.lower())] if layout.is_uuid(given.lower()) else find_volumes_named(bank, given, site)
 
 
-def build_filters(arguments: argparse.Namespace, bank: StoredBank) -> list[BackupFilter]:
+def build_filters(arguments: FilterOptions, bank: StoredBank) -> list[BackupFilter]:
     """Return a filter for each volume that --volume matches, and print the parsed time limits. Raises SourceGone."""
     for word, limit in (("since", arguments.since), ("before", arguments.until)):
         if limit:
@@ -85,10 +98,8 @@ def build_filters(arguments: argparse.Namespace, bank: StoredBank) -> list[Backu
     return [BackupFilter(arguments.site, each, arguments.since, arguments.until) for each in volumes]
 
 
-def build_filter(arguments: argparse.Namespace, bank: StoredBank | None = None) -> BackupFilter:
-    """Return one filter. Without `bank`, --volume must be an ID. Raises SourceGone, or InvalidSpec if ambiguous."""
-    if bank is None:
-        return BackupFilter(arguments.site, arguments.volume, arguments.since, arguments.until)
+def build_filter(arguments: FilterOptions, bank: StoredBank) -> BackupFilter:
+    """Return one filter. Raises SourceGone, or InvalidSpec if ambiguous."""
     first, *rest = build_filters(arguments, bank)
     if rest:
         ids = ", ".join(str(each.volume_id) for each in (first, *rest[:9]))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 import secrets
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import asdict, replace
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
 from itertools import islice
 from typing import Any
 
@@ -15,18 +15,17 @@ from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.repair import Defect
-from cinderbank.bank.metadata.damage_reports import DamageLog
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
-from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, build_filter
-from cinderbank.cli.bank_config.file import find_commit_record, open_bank
+from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, FilterOptions, build_filter
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case, clean
 from cinderbank.cli.time_options import BUCKET_TIME
-from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
 
 MAX_REPORTED_RANGES = 100
@@ -56,7 +55,18 @@ def _parse_level(text: str) -> tuple[Level, float]:
     raise argparse.ArgumentTypeError(f"{text!r} is not manifest, existence, full or sample=N%")
 
 
+@dataclass(frozen=True, kw_only=True)
+class CheckOptions(FilterOptions):
+    backup: BackupId | None
+    level: tuple[Level, float]
+    seed: int | None
+    workers: int | None
+    ok: bool
+    bucket_time: datetime | None
+
+
 @options(
+    CheckOptions,
     *FILTER,
     Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="?", help="check only this backup"),
     Option(
@@ -68,16 +78,10 @@ def _parse_level(text: str) -> tuple[Level, float]:
     Option("--seed", type=int, help="for a sample: the same seed selects the same chunks (default: random)"),
     WORKERS,
     Option("--ok", action="store_true", help="also list the backups without damage"),
-    Option(
-        "--forget-difference",
-        action="store_true",
-        help="read all of BACKUP_ID, and clear the differences that drills have reported if it is intact",
-        successor="use `cinderbank bank check BACKUP_ID --level full`",
-    ),
     BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
-def check(arguments: argparse.Namespace) -> int:
+def check(arguments: CheckOptions) -> int:
     """Verify that backups are complete and undamaged.
 
     Each LEVEL includes the checks of the previous one:
@@ -106,9 +110,7 @@ def check(arguments: argparse.Namespace) -> int:
       cinderbank bank check --level sample=5%
       cinderbank bank check 01JD8X4V7Q2M5N9R3T6W0YZABC --level full
     """
-    if arguments.forget_difference and arguments.backup is None:
-        raise InvalidSpec("--forget-difference needs a BACKUP_ID")
-    level, percent = (Level.FULL, 100.0) if arguments.forget_difference else arguments.level
+    level, percent = arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
     rows: list[dict[str, Any]] = []
     defects: list[Defect] = []
@@ -125,21 +127,18 @@ def check(arguments: argparse.Namespace) -> int:
         done = f"{tally.backups} backups, {tally.damaged} damaged"
         bar.tell(tally.percent, f"{done}, {format_binary_size(tally.bytes_read)} read")
 
-    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
+    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=True, at=arguments.bucket_time) as bank:
         plan = CheckPlan(level, build_filter(arguments, bank), arguments.backup, percent, seed, arguments.workers)
         plan = replace(plan, expected=_expected_backups(arguments.bank, bank), requires_backups=True)
         checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
-        with _count_cleared_differences(bank, arguments) as cleared:
-            tally = checker.run()
+        tally = checker.run()
     if arguments.output == "json":
         documents = [defect_document(defect) for defect in defects]
-        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary_document(checker), **cleared})
+        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary_document(checker)})
     else:
         if formats.print_table("backupID site volumeID outcome problem lostBytes", rows):
             print()
         _print_summary(checker, defects)
-        if cleared:
-            print(f"{cleared['forgotten']} differences cleared that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
         return DAMAGED
     return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK
@@ -152,24 +151,6 @@ def _expected_backups(place: BankPlace, bank: StoredBank) -> frozenset[SessionRe
     from cinderbank.cli.bank_config.from_cluster import committed_backups  # Kubernetes is slow to import
 
     return committed_backups(place)
-
-
-@contextmanager
-def _count_cleared_differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Yield a dict that, with --forget-difference, is filled on exit with how many drill reports the check cleared."""
-    fields: dict[str, Any] = {}
-    if not arguments.forget_difference:
-        yield fields
-        return
-    bank.require_writable()
-    key = find_commit_record(bank, arguments.backup, arguments.site).key
-
-    def drill_reports() -> set[str]:
-        return {name for name, damage in DamageLog.read(bank.store).drills.items() if key.session in damage.backups}
-
-    before = drill_reports()
-    yield fields
-    fields.update(backupID=key.backup_id, site=key.site, by=bank.site, forgotten=len(before - drill_reports()))
 
 
 def _verdict_document(verdict: CheckVerdict) -> dict[str, Any]:

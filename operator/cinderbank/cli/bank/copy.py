@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 from collections.abc import Sequence
-from typing import Any
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, ClassVar
 
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
@@ -14,9 +15,10 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_bank_in, open_store
-from cinderbank.cli.bank_config.location import resolve_bank_place
+from cinderbank.cli.bank_config.location import BankPlace, resolve_bank_place
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec
@@ -30,11 +32,24 @@ from cinderbank.transfer.copy import require_copyable, require_plain_allowed, re
 from cinderbank.transfer.progress import ProgressMeter
 
 
+@dataclass(frozen=True, kw_only=True)
+class CopyOptions(BankOptions, ConfirmOptions, OutputOptions):
+    backup: list[BackupId]
+    site: str | None
+    to: BankPlace
+    create: bool
+    allow_plain: bool
+    new_id: bool
+    bucket_time: datetime | None
+    has_two_banks: ClassVar[bool] = True
+
+
 @options(
+    CopyOptions,
     BACKUPS,
     SITE,
     Option("--from", dest="bank", metavar="BANK", help="the source bank; the same as --bank"),
-    Option("--to", dest="target", resolve=resolve_bank_place, required=True, metavar="BANK", help="the target bank"),
+    Option("--to", resolve=resolve_bank_place, required=True, metavar="BANK", help="the target bank"),
     Option(
         "--create",
         action="store_true",
@@ -54,7 +69,7 @@ from cinderbank.transfer.progress import ProgressMeter
     BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
-def copy(arguments: argparse.Namespace) -> int:
+def copy(arguments: CopyOptions) -> int:
     """Copy complete backups into another bank.
 
     The copies are encrypted with the keys of the target bank. A copy belongs to the
@@ -70,8 +85,8 @@ def copy(arguments: argparse.Namespace) -> int:
     if arguments.dry_run:
         return _print_plan(arguments)
     with (
-        open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as source,
-        open_store(arguments.target) as (file, store),
+        open_bank(arguments.bank, writes=True, at=arguments.bucket_time) as source,
+        open_store(arguments.to) as (file, store),
     ):
         # Everything is checked first, so that nothing is created or copied when one backup is refused.
         originals = [open_backup(source, it, arguments.site).manifest for it in arguments.backup]
@@ -94,7 +109,7 @@ def _with_default_site(file: BankFile, site: str) -> BankFile:
 
 
 def _open_target(
-    file: BankFile, store: Store, site: str, originals: Sequence[Manifest], arguments: argparse.Namespace
+    file: BankFile, store: Store, site: str, originals: Sequence[Manifest], arguments: CopyOptions
 ) -> StoredBank:
     """Open the target bank for the backups of `site`. A new bank is created only if it would accept all `originals`."""
     try:
@@ -111,8 +126,8 @@ def _open_target(
     return open_bank_in(_with_default_site(file, site), store, writes=True, creates=True)
 
 
-def _print_plan(arguments: argparse.Namespace) -> int:
-    with open_bank(arguments.bank, at=vars(arguments).get("at")) as source:
+def _print_plan(arguments: CopyOptions) -> int:
+    with open_bank(arguments.bank, at=arguments.bucket_time) as source:
         found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
     rows = [
         {"backupID": it.backup_id, "site": it.site, "volumeID": it.volume_id, "sizeBytes": it.size_bytes}
@@ -125,7 +140,7 @@ def _print_plan(arguments: argparse.Namespace) -> int:
 
 
 def _copy_backup(
-    backup: BackupDescription, source: StoredBank, target: StoredBank, arguments: argparse.Namespace
+    backup: BackupDescription, source: StoredBank, target: StoredBank, arguments: CopyOptions
 ) -> dict[str, Any]:
     def show_progress(progress: TransferProgress) -> None:
         percent = 100 * progress.bytes_processed / progress.bytes_total

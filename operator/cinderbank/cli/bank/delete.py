@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
+from dataclasses import dataclass
 from typing import Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.salvage.lookup import FoundSession, begin_deletion, find_traces_anywhere
 from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import BACKUPS, LISTINGS_ARE_CURRENT, SITE, open_for_maintenance
+from cinderbank.cli.bank.arguments import BACKUPS, LISTINGS_ARE_CURRENT, SITE, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT, held_space_hint
 from cinderbank.cli.bank_config.file import find_commit_record, volume_backups_by_id
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, options
 from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.cli.option_types import ConfirmOptions
 from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 
 
-@options(BACKUPS, SITE, CONFIRMATION, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
-def delete(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class BankDeleteOptions(MaintenanceOptions, ConfirmOptions):
+    backup: list[BackupId]
+    site: str | None
+
+
+@options(BankDeleteOptions, BACKUPS, SITE, CONFIRMATION, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
+def delete(arguments: BankDeleteOptions) -> int:
     """Permanently delete backups, or the remains of damaged backups.
 
     Without --yes, the command only shows what would be deleted. Space that no other
@@ -62,7 +69,7 @@ def delete(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _refuse_managed_backups(arguments: argparse.Namespace) -> None:
+def _refuse_managed_backups(arguments: BankDeleteOptions) -> None:
     """Refuse backups that have a VolumeBackup: it may have a hold, and would keep reporting the backup as good."""
     objects = volume_backups_by_id(arguments.bank)
     if managed := [objects[each] for each in arguments.backup if each in objects]:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import argparse
 import hashlib
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractContextManager, ExitStack
-from dataclasses import replace
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
@@ -31,6 +31,7 @@ from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, parse_
 from cinderbank.cli.bank_config.file import add_damage_advice, open_backup, open_bank_in, open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options, text_arg
 from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.output.destination import Destination, Sink
 from cinderbank.cli.output.formats import ProgressBar, json_text
 from cinderbank.cli.time_options import BUCKET_TIME
@@ -42,7 +43,21 @@ MAX_REPORTED_RANGES = 1000
 MAX_PROBLEMS = 20
 
 
+@dataclass(frozen=True, kw_only=True)
+class ExportOptions(BankOptions, OutputOptions):
+    backup: BackupId
+    """Or the name of a volume, until `export` has found its newest backup."""
+    site: str | None
+    file: str
+    salvage: bool
+    volume: VolumeId | None
+    overwrite: bool
+    workers: int | None
+    bucket_time: datetime | None
+
+
 @options(
+    ExportOptions,
     Option(
         "backup",
         type=text_arg(bool, "backup ID or name of a volume"),
@@ -63,7 +78,7 @@ MAX_PROBLEMS = 20
     BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
-def export(arguments: argparse.Namespace) -> int:
+def export(arguments: ExportOptions) -> int:
     """Write a backup to a raw disk image or to stdout, and verify every byte.
 
     A new file is sparse, and gets its final name only when it is complete and
@@ -81,11 +96,12 @@ def export(arguments: argparse.Namespace) -> int:
     """
     with open_store(arguments.bank) as (file, store):
         destination = _make_destination(arguments.file, arguments.overwrite, file.local_paths())
-        bank = open_bank_in(file, store, writes=True, creates=False, at=vars(arguments).get("at"))
+        bank = open_bank_in(file, store, writes=True, creates=False, at=arguments.bucket_time)
         if not layout.is_backup_id(arguments.backup):
             if arguments.salvage:  # a search by name skips damaged backups
                 raise InvalidSpec(f"--salvage needs a backup ID (26 letters and digits), not {arguments.backup!r}")
-            arguments.site, arguments.backup = _find_newest_backup(bank, arguments.backup, arguments.site)
+            site, backup_id = _find_newest_backup(bank, arguments.backup, arguments.site)
+            arguments = replace(arguments, site=site, backup=backup_id)
             print(f"The newest backup is {arguments.backup} of site {arguments.site}.", file=sys.stderr)
         return (_salvage if arguments.salvage else _export)(bank, destination, arguments)
 
@@ -103,7 +119,7 @@ def _find_newest_backup(bank: StoredBank, volume: str, site: str | None) -> tupl
         raise
 
 
-def _export(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
+def _export(bank: StoredBank, destination: Destination, arguments: ExportOptions) -> int:
     backup = open_backup(bank, arguments.backup, arguments.site)
     description = backup.manifest.description
 
@@ -123,7 +139,7 @@ def _export(bank: StoredBank, destination: Destination, arguments: argparse.Name
     return OK
 
 
-def _salvage(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
+def _salvage(bank: StoredBank, destination: Destination, arguments: ExportOptions) -> int:
     session = find_traces_anywhere(bank.store, arguments.backup, arguments.site)
     if session.volume_id is None:
         session = replace(session, volume_id=arguments.volume or _infer_volume_id(bank, session))
@@ -168,7 +184,7 @@ def _infer_volume_id(bank: StoredBank, session: FoundSession) -> VolumeId | None
 
 def _print_result(
     out: TextIO,
-    arguments: argparse.Namespace,
+    arguments: ExportOptions,
     size_bytes: int,
     description: BackupDescription | None,
     salvage: SalvageExport | None,
@@ -221,11 +237,6 @@ def _range_documents(ranges: list[tuple[int, int]]) -> list[dict[str, int]]:
 def _make_destination(name: str, overwrite: bool, protected: Iterable[Path] = ()) -> Destination:
     exists = InvalidSpec(f"{name} exists; use --overwrite to overwrite it")
     return Destination(name, if_exists=None if overwrite else exists, protected=protected)
-
-
-def open_sink(name: str, size_bytes: int, overwrite: bool) -> AbstractContextManager[Sink]:
-    """Open the target of an `Export`, for scripts. Raises as `Destination` and its `open`."""
-    return _make_destination(name, overwrite).open(size_bytes)
 
 
 def iter_pieces(backup: BackupReader) -> Iterator[SalvagedChunk]:

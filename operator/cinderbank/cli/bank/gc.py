@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from datetime import timedelta
 from typing import Any
 
@@ -16,7 +15,7 @@ from cinderbank.bank.metadata.inventory import find_gc_blockers
 from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.bank.store.interface import ObjectStore, has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, open_for_maintenance
+from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.as_job import format_kept_volume
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
@@ -48,7 +47,15 @@ _COUNTER_LABELS = {
 }
 
 
+@dataclass(frozen=True, kw_only=True)
+class GcOptions(MaintenanceOptions):
+    dry_run: bool
+    run: bool
+    max_delete_percent: int
+
+
 @options(
+    GcOptions,
     RUN_OR_NOT,
     Option(
         "--max-delete-percent",
@@ -57,20 +64,10 @@ _COUNTER_LABELS = {
         metavar="N",
         help=f"refuse to delete a larger share of all chunks (default: {_DEFAULTS.max_delete_percent})",
     ),
-    Option(
-        "--force", action="store_true", help="ignore --max-delete-percent", successor="use --max-delete-percent 100"
-    ),
-    Option(
-        "--dead-after-hours",
-        type=int_arg(1, 1_000_000),
-        metavar="N",
-        help="end backups and readers that have not written to the bank for N hours; they fail if they still run",
-        successor=f"omit it: the limit is {_DEFAULTS.dead_after // HOUR} hours",
-    ),
     LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
-def gc(arguments: argparse.Namespace) -> int:
+def gc(arguments: GcOptions) -> int:
     """Run garbage collection, which deletes unused chunks and dead sessions.
 
     Without --run, the command only shows what would be deleted, and why. It is safe
@@ -82,11 +79,7 @@ def gc(arguments: argparse.Namespace) -> int:
       cinderbank bank gc --bank bank.yaml
       cinderbank bank gc --bank bank.yaml --run
     """
-    rules = GcRules(
-        dry_run=not arguments.run,
-        max_delete_percent=100 if arguments.force else arguments.max_delete_percent,
-        dead_after=arguments.dead_after_hours * HOUR if arguments.dead_after_hours else _DEFAULTS.dead_after,
-    )
+    rules = GcRules(dry_run=not arguments.run, max_delete_percent=arguments.max_delete_percent)
     with formats.ProgressBar() as bar, open_for_maintenance(arguments, writes=arguments.run) as bank:
         if arguments.run:
             bank.require_writable()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
@@ -19,13 +19,19 @@ from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_config.file import open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.time_format import format_time
 
 
-@options(FILTER[0], *BANK_AND_OUTPUT)
-def history(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class HistoryOptions(BankOptions, OutputOptions):
+    site: str | None
+
+
+@options(HistoryOptions, FILTER[0], *BANK_AND_OUTPUT)
+def history(arguments: HistoryOptions) -> int:
     """Show which backups were deleted or damaged, and when the damage began.
 
     The command suggests a time for --bucket-time. It reads the object versions of a

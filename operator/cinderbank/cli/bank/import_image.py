@@ -8,6 +8,7 @@ import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 from cinderbank.bank import layout
@@ -19,6 +20,7 @@ from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owne
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions, Pairs
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
@@ -69,7 +71,24 @@ def _parse_size_bytes(given: str) -> int:
     return size_bytes
 
 
+@dataclass(frozen=True, kw_only=True)
+class ImportOptions(BankOptions, ConfirmOptions, OutputOptions):
+    file: str
+    name: str
+    format: str | None
+    size: int | None
+    allow_incomplete: bool
+    bootable: bool
+    image_property: Pairs
+    reset_boot_settings: bool
+    tag: Pairs
+    description: str
+    owner: str | None
+    full: bool
+
+
 @options(
+    ImportOptions,
     Option("file", metavar="FILE", help="a disk image or a block device, or - for stdin"),
     Option("--name", type=_parse_name, required=True, help="the name of the volume, by which it is restored"),
     Option("--format", choices=FORMATS, help="format of FILE; required if it looks like anything but a raw disk"),
@@ -97,7 +116,7 @@ def _parse_size_bytes(given: str) -> int:
     CONFIRMATION,
     *BANK_AND_OUTPUT,
 )
-def import_image(arguments: argparse.Namespace) -> int:
+def import_image(arguments: ImportOptions) -> int:
     """Store a disk image, a block device or stdin as a backup.
 
     Any site can restore the backup as a Cinder volume. Repeated imports with the
@@ -161,7 +180,7 @@ def _exit_code(disk: LocalDisk) -> int:
     return FAILED
 
 
-def _build_spec(arguments: argparse.Namespace) -> ImportSpec:
+def _build_spec(arguments: ImportOptions) -> ImportSpec:
     tags, properties = (_read_pairs("--tag", arguments.tag), _read_pairs("--image-property", arguments.image_property))
     if reserved := [name for name in tags if name.startswith("cinderbank.io/")]:
         raise InvalidSpec(f"--tag {reserved[0]}: the prefix cinderbank.io/ is reserved; choose another name")
@@ -174,7 +193,7 @@ def _build_spec(arguments: argparse.Namespace) -> ImportSpec:
     return ImportSpec(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, incremental)
 
 
-def _read_pairs(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
+def _read_pairs(option: str, given: Pairs) -> dict[str, str]:
     if len(given) > MAX_PAIRS:
         raise InvalidSpec(f"{option} is given {len(given)} times; at most {MAX_PAIRS} are stored")
     try:
@@ -183,7 +202,7 @@ def _read_pairs(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
         raise InvalidSpec(f"{option}: {error}") from None
 
 
-def _import_disk(spec: ImportSpec, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
+def _import_disk(spec: ImportSpec, disk: LocalDisk, arguments: ImportOptions) -> Manifest:
     def show_progress(progress: TransferProgress) -> None:
         bar.show_bytes(progress.bytes_processed, progress.bytes_total)
 

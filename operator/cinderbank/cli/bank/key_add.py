@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import add_kek, read_key_file
@@ -12,10 +12,21 @@ from cinderbank.cli.bank.keys import keyring_or_new, print_key_result
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.bank_config.warnings import first_key_warning
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
+from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions
 
 
-@options(Option("file", type=Path, metavar="FILE", help="the file of the key to add"), CONFIRMATION, *BANK_AND_OUTPUT)
-def key_add(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class KeyAddOptions(BankOptions, ConfirmOptions, OutputOptions):
+    file: Path
+
+
+@options(
+    KeyAddOptions,
+    Option("file", type=Path, metavar="FILE", help="the file of the key to add"),
+    CONFIRMATION,
+    *BANK_AND_OUTPUT,
+)
+def key_add(arguments: KeyAddOptions) -> int:
     """Add the encryption key in FILE to the keys that can decrypt the bank.
 
     Examples:

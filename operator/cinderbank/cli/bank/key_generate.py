@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli.bank.keys import print_key_result
 from cinderbank.cli.bank_config.warnings import KEEP_KEY_ADVICE
 from cinderbank.cli.command import BANK, OUTPUT, Option, options
+from cinderbank.cli.option_types import OutputOptions
+
+
+@dataclass(frozen=True, kw_only=True)
+class KeyGenerateOptions(OutputOptions):
+    file: Path
+    bank: str | None
 
 
 @options(
+    KeyGenerateOptions,
     Option("file", type=Path, metavar="FILE", help="the file to create; it must not exist"),
     Option(*BANK.names, metavar="FILE", help="ignored; accepted for consistency with the other subcommands"),
     OUTPUT,
 )
-def key_generate(arguments: argparse.Namespace) -> int:
+def key_generate(arguments: KeyGenerateOptions) -> int:
     """Write a random encryption key to a new file with mode 0600.
 
     The command does not need a bank.

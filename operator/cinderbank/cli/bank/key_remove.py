@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
-import argparse
+from dataclasses import dataclass
 
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.metadata.keyring import Keyring, check_removal, remove_kek, require_removable
-from cinderbank.cli.bank.arguments import KEY_ID, LISTINGS_ARE_CURRENT, open_for_maintenance
+from cinderbank.cli.bank.arguments import KEY_ID, LISTINGS_ARE_CURRENT, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.keys import print_key_result, warn_of_outdated_keys
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
+from cinderbank.cli.option_types import ConfirmOptions
 from cinderbank.errors import CinderbankError, InvalidSpec
 
 
+@dataclass(frozen=True, kw_only=True)
+class KeyRemoveOptions(MaintenanceOptions, ConfirmOptions):
+    ids: list[str]
+
+
 @options(
+    KeyRemoveOptions,
     Option("ids", metavar="ID", nargs="+", type=KEY_ID, help="ID of a key, as shown by `key list`"),
     CONFIRMATION,
     LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
-def key_remove(arguments: argparse.Namespace) -> int:
+def key_remove(arguments: KeyRemoveOptions) -> int:
     """Remove encryption keys from the bank.
 
     The command fails unless your other configured keys can decrypt everything.
@@ -49,7 +56,7 @@ def key_remove(arguments: argparse.Namespace) -> int:
     return print_key_result(arguments, fields, sentence)
 
 
-def _print_plan(keys: Keyring, kek_ids: list[str], arguments: argparse.Namespace) -> int:
+def _print_plan(keys: Keyring, kek_ids: list[str], arguments: KeyRemoveOptions) -> int:
     names = " and ".join(kek_ids)
     require_removable(keys.store, names)
     if list_keys(keys.store).kek_ids.isdisjoint(kek_ids):

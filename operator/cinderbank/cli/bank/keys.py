@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.metadata.keyring import Keyring, check_keys
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output.formats import print_json
 
 
@@ -22,7 +22,7 @@ def warn_of_outdated_keys(ring: Keyring) -> None:
         print(problem, file=sys.stderr)
 
 
-def print_key_result(arguments: argparse.Namespace, fields: dict[str, object], sentence: str) -> int:
+def print_key_result(arguments: OutputOptions, fields: dict[str, object], sentence: str) -> int:
     if arguments.output == "json":
         print_json(fields)
     else:

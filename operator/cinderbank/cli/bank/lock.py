@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from contextlib import suppress
+from dataclasses import dataclass
 
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
@@ -15,12 +15,19 @@ from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, Forbidden
 
 
-@options(RUN_OR_NOT, *BANK_AND_OUTPUT)
-def lock(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class LockOptions(BankOptions, OutputOptions):
+    dry_run: bool
+    run: bool
+
+
+@options(LockOptions, RUN_OR_NOT, *BANK_AND_OUTPUT)
+def lock(arguments: LockOptions) -> int:
     """Reapply S3 Object Lock to this site's backups, as their commit records specify.
 
     Use this command after you have copied a bucket with a tool such as rclone. It

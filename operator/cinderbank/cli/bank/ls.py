@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-import argparse
-import heapq
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing
+from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from itertools import chain, islice
-from operator import attrgetter
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.catalog.listing import BackupFilter, CatalogEntry
+from cinderbank.bank.catalog.listing import CatalogEntry
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage
 from cinderbank.bank.store.interface import run_parallel
-from cinderbank.cli.bank.arguments import FILTER, build_filters
+from cinderbank.cli.bank.arguments import FILTER, FilterOptions, build_filters
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
@@ -29,25 +28,28 @@ from cinderbank.facts import PointKey
 from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG
 
 DEFAULT_LIMIT = 100
-_BY_ID = attrgetter("backup_id")
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListOptions(FilterOptions):
+    limit: int
+    bucket_time: datetime | None
 
 
 @options(
+    ListOptions,
     *FILTER,
-    [
-        Option(
-            "--limit",
-            type=int_arg(1, 1_000_000),
-            default=DEFAULT_LIMIT,
-            metavar="N",
-            help=f"maximum number of backups, newest first (default: {DEFAULT_LIMIT})",
-        ),
-        Option("--all", action="store_true", help="list all backups, oldest first", successor="use --limit N"),
-    ],
+    Option(
+        "--limit",
+        type=int_arg(1, 1_000_000),
+        default=DEFAULT_LIMIT,
+        metavar="N",
+        help=f"maximum number of backups, newest first (default: {DEFAULT_LIMIT})",
+    ),
     BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
-def ls(arguments: argparse.Namespace) -> int:
+def ls(arguments: ListOptions) -> int:
     """List the backups of all sites, newest first.
 
     STATE is Degraded if a check has found damage. The volume, PVC and server
@@ -57,23 +59,20 @@ def ls(arguments: argparse.Namespace) -> int:
       cinderbank bank list --bank ./backups
       cinderbank bank list --volume db --since "7 days ago" -o json
     """
-    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
+    with open_bank(arguments.bank, at=arguments.bucket_time) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         filters = build_filters(arguments, bank)
-        found: Iterable[CatalogEntry]
-        if arguments.all:
-            found, more = list_oldest_first(bank, filters), False
-        else:
-            now = bank.now()
-            pages = [listing.list_newest_first(bank.store, arguments.limit, each, now) for each in filters]
-            newest = [entry for page, _ in pages for entry in page]
-            newest.sort(key=lambda each: listing.start_rank(each.backup_id, each.committed_at, now), reverse=True)
-            found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in pages)
+        now = bank.now()
+        pages = [listing.list_newest_first(bank.store, arguments.limit, each, now) for each in filters]
+        newest = [entry for page, _ in pages for entry in page]
+        newest.sort(key=lambda each: listing.start_rank(each.backup_id, each.committed_at, now), reverse=True)
+        found = newest[: arguments.limit]
+        more = len(newest) > arguments.limit or any(it for _, it in pages)
         rows = _read_rows(bank, found, damage)
         if arguments.output == "json":
             formats.print_json({"backups": list(map(with_json_origin, rows)), "more": more})
             return OK
-        locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
+        locks = " lockedUntil" if bank.lock or any(it.locked_until for it in found) else ""
         first = list(islice(rows, formats.ROWS_PER_BLOCK))
         columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
         for optional in ("origin", "server"):
@@ -84,10 +83,6 @@ def ls(arguments: argparse.Namespace) -> int:
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
     return OK
-
-
-def list_oldest_first(bank: StoredBank, filters: Iterable[BackupFilter]) -> Iterator[CatalogEntry]:
-    return heapq.merge(*(listing.list_oldest_first(bank.store, each) for each in filters), key=_BY_ID)
 
 
 def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:

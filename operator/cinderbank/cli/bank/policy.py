@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
-import argparse
 import json
 import sys
+from dataclasses import dataclass
 
 from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import BankOptions
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import Unsupported
 from cinderbank.stores.s3.bucket_policy import access_policy, lifecycle_configuration
 
 
+@dataclass(frozen=True, kw_only=True)
+class PolicyOptions(BankOptions):
+    read_only: bool
+    lifecycle: bool
+    principal: str | None
+
+
 @options(
+    PolicyOptions,
     [
         Option("--read-only", action="store_true", help="print the policy for a site that only restores"),
         Option("--lifecycle", action="store_true", help="print the lifecycle rule that frees deleted versions instead"),
@@ -29,7 +38,7 @@ from cinderbank.stores.s3.bucket_policy import access_policy, lifecycle_configur
     BANK,
     *CLUSTER,
 )
-def policy(arguments: argparse.Namespace) -> int:
+def policy(arguments: PolicyOptions) -> int:
     """Print the least-privilege S3 policy for the credentials of this site.
 
     The policy does not allow deleting object versions or changing the bucket's

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from zoneinfo import ZoneInfo
 
 from cinderbank.api.volume_backup_policy import RetentionSpec
@@ -15,16 +14,23 @@ from cinderbank.bank.data.reader import find_chunks
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, VOLUME, open_for_maintenance, resolve_volume_ids
+from cinderbank.cli.bank.arguments import (
+    LISTINGS_ARE_CURRENT,
+    VOLUME,
+    MaintenanceOptions,
+    open_for_maintenance,
+    resolve_volume_ids,
+)
 from cinderbank.cli.bank.delete import delete_until_done
 from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT
 from cinderbank.cli.bank.import_owner import OWNER
-from cinderbank.cli.bank.prune_owner import identify_pruner
+from cinderbank.cli.bank.prune_owner import PrunerOptions, identify_pruner
 from cinderbank.cli.bank_config.file import volume_backups_by_id
 from cinderbank.cli.command import BANK_AND_OUTPUT, CLOUDS_FILE, CONFIRMATION, Option, int_arg, options, pair_option
 from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
+from cinderbank.cli.option_types import ConfirmOptions, Pairs
 from cinderbank.cli.output import formats
-from cinderbank.cli.retention_options import RETENTION_OPTIONS, retention_of, time_zone_of
+from cinderbank.cli.retention_options import RETENTION_OPTIONS, RetentionOptions, retention_of, time_zone_of
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import prune_refusals
@@ -37,7 +43,15 @@ from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.volume_selection import ChildState
 
 
+@dataclass(frozen=True, kw_only=True)
+class PruneOptions(PrunerOptions, MaintenanceOptions, RetentionOptions, ConfirmOptions):
+    volume: str | None
+    tag: Pairs
+    max_deletes: int | None
+
+
 @options(
+    PruneOptions,
     *RETENTION_OPTIONS,
     VOLUME,
     pair_option("--tag", "NAME=VALUE", "consider only backups with this tag"),
@@ -61,7 +75,6 @@ from cinderbank.policy.volume_selection import ChildState
     CLOUDS_FILE,
     Option(
         "--os-cloud",
-        was="--cloud",
         metavar="NAME",
         help="the cloud whose project's backups are pruned (default: the same as for `backup`)",
     ),
@@ -69,7 +82,7 @@ from cinderbank.policy.volume_selection import ChildState
     LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
-def prune(arguments: argparse.Namespace) -> int:
+def prune(arguments: PruneOptions) -> int:
     """Delete old backups of this site and project according to retention rules.
 
     The rules are the same as those of a policy (docs/policies.md). Without --yes,
@@ -111,14 +124,14 @@ def prune(arguments: argparse.Namespace) -> int:
     return TRY_AGAIN if is_behind and arguments.yes else OK
 
 
-def _parse_retention(arguments: argparse.Namespace) -> retention.RetentionRules:
+def _parse_retention(arguments: PruneOptions) -> retention.RetentionRules:
     fields = retention_of(arguments)
     if not any(fields.values()):
         raise InvalidSpec("specify what to keep, for example --keep-daily 7; nothing was deleted")
     return RetentionSpec.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
-def _find_candidates(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, BackupRow]:
+def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, BackupRow]:
     """Return the selected backups that this user may prune, by backup ID. Print why the others are skipped."""
     keys = [PointKey(*each) for each in listing.list_backup_keys(bank.store, listing.BackupFilter(bank.site))]
     if not keys and (others := [each for each in state.list_sites(bank.store) if each != bank.site]):
@@ -127,7 +140,7 @@ def _find_candidates(bank: StoredBank, arguments: argparse.Namespace) -> dict[st
         )
     objects, tags = volume_backups_by_id(arguments.bank), dict(arguments.tag).items()
     everything = from_bank.read_rows(bank, keys)
-    if importer := vars(arguments).get("imported_by"):
+    if importer := arguments.imported_by:
         everything = [it for it in everything if it.point.unreadable or it.point.tags.get(IMPORTER_TAG) == importer]
         if not everything:
             raise InvalidSpec(f"--imported-by {importer}: site {bank.site} has no import of this owner")
@@ -189,7 +202,7 @@ def _find_chunks(bank: StoredBank, backup_id: BackupId) -> ChunkPresence:
     return bank.find_chunks(bank.site, backup_id)
 
 
-def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:
+def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: PruneOptions) -> None:
     rows = [
         {
             "backupID": each.child.name,

@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
 from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces
 from cinderbank.cli.bank_config.location import ClusterBank
+from cinderbank.cli.option_types import BankOptions, CloudOptions
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import PruneContext, projects_of, recent_without_owner
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.lineage import creator_from_tags
 
 
-def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: argparse.Namespace) -> PruneContext:
+@dataclass(frozen=True, kw_only=True)
+class PrunerOptions(BankOptions, CloudOptions):
+    adopt: bool
+    imported_by: str | None
+
+
+def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: PrunerOptions) -> PruneContext:
     """Determine who prunes, logging in to the cloud only if necessary. Raises store, cluster and cloud errors."""
     markers, now, writer, namespaces = store_check.list_writers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
@@ -33,7 +39,7 @@ def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: a
             {it: at for it, at in markers.items() if it != writer}, bank.site, now
         ),
         other_namespaces=namespaces,
-        importer=vars(arguments).get("imported_by") or default_owner(),
+        importer=arguments.imported_by or default_owner(),
     )
     needs_volumes = bool(recent_without_owner(backups, now))
     if not (needs_volumes or projects_of(backups)):
@@ -45,15 +51,15 @@ def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: a
         raise
 
 
-def _with_project(pruner: PruneContext, arguments: argparse.Namespace, *, needs_volumes: bool) -> PruneContext:
+def _with_project(pruner: PruneContext, arguments: PrunerOptions, *, needs_volumes: bool) -> PruneContext:
     # The SDKs take a second to load.
     from cinderbank.client.clouds import open_connection, read_cloud
     from cinderbank.openstack.cinder import OpenStackCinder
 
     try:
-        cloud = read_cloud(arguments.clouds, arguments.cloud)
+        cloud = read_cloud(arguments.clouds_file, arguments.os_cloud)
     except InvalidSpec:
-        if arguments.clouds or arguments.cloud or os.environ.get("OS_AUTH_URL") or os.environ.get("OS_CLOUD"):
+        if arguments.clouds_file or arguments.os_cloud or os.environ.get("OS_AUTH_URL") or os.environ.get("OS_CLOUD"):
             raise
         return pruner  # a project that has the site to itself needs no credentials
     with open_connection(cloud) as connection:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
 import re
 import sys
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
@@ -13,7 +13,7 @@ from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind,
 from cinderbank.bank.metadata.state import REPAIR
 from cinderbank.bank.store.interface import probe_clock
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, open_for_maintenance
+from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.check import defect_document
 from cinderbank.cli.bank_config.file import open_bank, open_store
 from cinderbank.cli.bank_config.location import BankPlace
@@ -27,8 +27,14 @@ _ADVICE = re.compile(rf"(?:, and |; (?:(?!, and )[^;])*){re.escape(REPAIR)}[^;]*
 """The last clause of a defect's text, if it recommends this command."""
 
 
-@options(RUN_OR_NOT, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
-def repair(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class RepairOptions(MaintenanceOptions):
+    dry_run: bool
+    run: bool
+
+
+@options(RepairOptions, RUN_OR_NOT, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
+def repair(arguments: RepairOptions) -> int:
     """Find and repair lost or damaged metadata in a bank.
 
     The command restores a lost or damaged copy of a metadata object from its second

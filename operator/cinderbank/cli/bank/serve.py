@@ -2,28 +2,35 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from cinderbank.cli.backup_lookup import BACKUP_HELP, LOOKUP_OPTIONS, open_named_backup
+from cinderbank.cli.backup_lookup import BACKUP_HELP, LOOKUP_OPTIONS, LookupOptions, open_named_backup
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.nbd.server import nbd_uri, serve_backup
 
 
+@dataclass(frozen=True, kw_only=True)
+class ServeOptions(LookupOptions):
+    backup: str
+    socket: Path
+
+
 @options(
+    ServeOptions,
     Option("backup", metavar="BACKUP", help=BACKUP_HELP),
     Option(
         "--socket", type=Path, required=True, metavar="PATH", help="the Unix socket to create; only you can open it"
     ),
     *LOOKUP_OPTIONS,
 )
-def serve(arguments: argparse.Namespace) -> int:
+def serve(arguments: ServeOptions) -> int:
     """Serve a backup as a read-only NBD disk for qemu, nbdcopy or guestfish.
 
     The command prints the URI of the disk when it is ready, and runs until Ctrl-C

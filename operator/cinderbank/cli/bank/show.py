@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
+from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from cinderbank.bank.catalog import listing
@@ -13,18 +14,27 @@ from cinderbank.cli.bank.arguments import BACKUP, SITE
 from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.facts import BackupId
 
 
-@options(BACKUP, SITE, BUCKET_TIME, *BANK_AND_OUTPUT)
-def show(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class BankShowOptions(BankOptions, OutputOptions):
+    backup: BackupId
+    site: str | None
+    bucket_time: datetime | None
+
+
+@options(BankShowOptions, BACKUP, SITE, BUCKET_TIME, *BANK_AND_OUTPUT)
+def show(arguments: BankShowOptions) -> int:
     """Show all details in the manifest of a backup.
 
     Examples:
       cinderbank bank show 01JD8X4V7Q2M5N9R3T6W0YZABC --bank bank.yaml
     """
-    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
+    with open_bank(arguments.bank, at=arguments.bucket_time) as bank:
         reader = open_backup(bank, arguments.backup, arguments.site)
         manifest, locking = reader.manifest, reader.lock
         backup = manifest.description

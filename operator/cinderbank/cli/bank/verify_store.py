@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.bank_config.file import open_bank_in, open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
+from cinderbank.cli.option_types import BankOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case
 from cinderbank.client.diagnostics.s3_permissions import exposure_findings, probe_exposure
 from cinderbank.stores.s3.store import S3Store
 
 
-@options(*BANK_AND_OUTPUT)
-def verify_store(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class VerifyStoreOptions(BankOptions, OutputOptions):
+    pass
+
+
+@options(VerifyStoreOptions, *BANK_AND_OUTPUT)
+def verify_store(arguments: VerifyStoreOptions) -> int:
     """Test whether an object store or a directory is suitable for a bank.
 
     The test writes and deletes a few small objects. It also reports whether the S3

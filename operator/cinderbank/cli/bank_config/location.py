@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 from pathlib import Path
 from typing import NamedTuple
 
+from cinderbank.cli.option_types import ClusterOptions, first_given
 from cinderbank.errors import InvalidSpec
 
 FILE_VARIABLE = "CINDERBANK_BANK_FILE"
-CLUSTER_OPTIONS = ("namespace", "context", "kubeconfig")
 
 
 class ClusterBank(NamedTuple):
@@ -56,15 +55,12 @@ def _may_become_directory(path: str) -> bool:
     return path.endswith("/") or not (Path(path).suffix or has_file)
 
 
-def resolve_bank_place(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlace:
+def resolve_bank_place(given: str | None, cluster: ClusterOptions) -> BankPlace:
     """Resolve --bank for `cinderbank bank`. An existing path takes precedence over a BackupBank of the same name."""
-    if isinstance(given, Path | ClusterBank):
-        return given
-    cluster = [vars(arguments).get(name) for name in CLUSTER_OPTIONS]
-    if given is None and not any(cluster) and (from_environment := os.environ.get(FILE_VARIABLE)):
+    if given is None and not first_given(cluster.cluster_flags) and (from_environment := os.environ.get(FILE_VARIABLE)):
         return parse_path_or_url(from_environment)
     if given is not None and (
         not re.fullmatch("[a-z0-9][a-z0-9.-]*", given) or is_path_or_url(given) or os.path.exists(given)
     ):
         return parse_path_or_url(given)
-    return ClusterBank(given, *cluster)
+    return ClusterBank(given, cluster.namespace, cluster.context, cluster.kubeconfig)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 from posixpath import basename, dirname, join
@@ -14,7 +14,7 @@ from posixpath import basename, dirname, join
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.cli.files.arguments import SOURCE, SourceOptions, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.destination import Destination, is_stdout
 from cinderbank.errors import InvalidSpec, format_count
@@ -25,7 +25,14 @@ from cinderbank.file_restore.filesystems import top_name
 MAX_REPORTED_SKIPS = 20
 
 
+@dataclass(frozen=True, kw_only=True)
+class FilesGetOptions(SourceOptions):
+    to: str
+    tar: str | None
+
+
 @options(
+    FilesGetOptions,
     *SOURCE,
     [
         Option(
@@ -40,7 +47,7 @@ MAX_REPORTED_SKIPS = 20
     ],
     OUTPUT,
 )
-def get(arguments: argparse.Namespace) -> int:
+def get(arguments: FilesGetOptions) -> int:
     """Download files and directories from a backup.
 
     The command reads directly from the bank. It needs guestfish, but neither cloud
@@ -65,14 +72,14 @@ def get(arguments: argparse.Namespace) -> int:
             raise InvalidSpec(f"two paths end in {escape_name(duplicates[0])}; fetch them into different places")
         tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
         streams = (tally.count_members(volume.members(*it)) for it in found)
-        if destination and not arguments.tar:
+        if destination and arguments.tar:
+            destination.write(stream_tar(chain.from_iterable(streams)))
+            saved = [Path(arguments.tar)]
+        elif destination:
             if (kind := found[0][1].kind) != "file":
                 raise InvalidSpec(f"--to - is for one file, and {escape_name(found[0][0])} is a {kind}; use --tar -")
             destination.write(piece for member in next(streams) for piece in member.content)
             saved = []
-        elif destination:
-            destination.write(stream_tar(chain.from_iterable(streams)))
-            saved = [Path(arguments.tar)]
         else:
             saved = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
             for it in saved:
@@ -96,7 +103,7 @@ def get(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destination | None:
+def _check_target(arguments: FilesGetOptions, paths: list[bytes]) -> Destination | None:
     """Check the target before libguestfs starts. Return None for an extraction into a directory."""
     if not paths:
         raise InvalidSpec(

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import argparse
 import base64
 import stat
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from posixpath import dirname, join
 from typing import Any
 
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.cli.files.arguments import SOURCE, SourceOptions, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.errors import SourceGone
 from cinderbank.file_restore.archive import escape_name
@@ -22,8 +22,18 @@ from cinderbank.file_restore.filesystems import GuestFile, GuestVolume
 FILES_PER_BATCH = 1000
 
 
-@options(*SOURCE, Option("--file-systems", action="store_true", help="list the file systems instead"), OUTPUT)
-def ls(arguments: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class FilesListOptions(SourceOptions):
+    file_systems: bool
+
+
+@options(
+    FilesListOptions,
+    *SOURCE,
+    Option("--file-systems", action="store_true", help="list the file systems instead"),
+    OUTPUT,
+)
+def ls(arguments: FilesListOptions) -> int:
     """List directories in a backup.
 
     The command reads directly from the bank. It needs guestfish, but neither cloud

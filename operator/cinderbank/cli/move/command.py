@@ -12,10 +12,11 @@ from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.move import report
+from cinderbank.cli.move.options import MoveOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay
 from cinderbank.cli.restore.confirm import confirm
-from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
+from cinderbank.cli.restore.shared_options import MAPPING_OPTIONS
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.granting import grant_target
@@ -33,8 +34,9 @@ _SETTABLE_FIELDS = ("transport", "timeouts", "retryLimit")
 
 
 @options(
-    Option("--from", dest="from_context", required=True, metavar="CONTEXT", help="kubeconfig context of the source"),
-    Option("--to", dest="to_context", required=True, metavar="CONTEXT", help="kubeconfig context of the target"),
+    MoveOptions,
+    Option("--from", dest="from_", required=True, metavar="CONTEXT", help="kubeconfig context of the source"),
+    Option("--to", required=True, metavar="CONTEXT", help="kubeconfig context of the target"),
     [
         Option("-n", "--namespace", help="the namespace to move (default: the namespace of the source's context)"),
         Option("-A", "--all-namespaces", action="store_true", help="move every namespace that has PVCs at the source"),
@@ -59,7 +61,7 @@ _SETTABLE_FIELDS = ("transport", "timeouts", "retryLimit")
     *(each for each in CLUSTER if each.attribute == "kubeconfig"),
     OUTPUT,
 )
-def move(arguments: argparse.Namespace) -> int:
+def move(arguments: MoveOptions) -> int:
     """Move the PVCs of namespaces to another site: a failback or a planned move.
 
     Stop the applications at both sites first, and start them at the target
@@ -73,11 +75,11 @@ def move(arguments: argparse.Namespace) -> int:
       cinderbank move --from site-b --to site-a --all-namespaces
     """
     request = _read_request(arguments)
-    source = _connect(arguments, arguments.from_context)
-    target = Cluster(_connect(arguments, arguments.to_context).api, source.namespace)
+    source = _connect(arguments, arguments.from_)
+    target = Cluster(_connect(arguments, arguments.to).api, source.namespace)
     if source.api.kubeconfig_warning:
         say(f"Warning: {source.api.kubeconfig_warning}")
-    say(f"Reading both sites. The operator of {arguments.to_context} plans the restores.")
+    say(f"Reading both sites. The operator of {arguments.to} plans the restores.")
     with ExitStack() as connections:
         plan = plan_move(source, target, request, Projects(connections))
         report.print_move_plan(plan, source, target, arguments)
@@ -97,13 +99,13 @@ def move(arguments: argparse.Namespace) -> int:
         return _carry_out(plan, arguments)
 
 
-def _read_request(arguments: argparse.Namespace) -> MoveRequest:
-    if not (arguments.from_context and arguments.to_context) or arguments.namespace == "":
+def _read_request(arguments: MoveOptions) -> MoveRequest:
+    if not (arguments.from_ and arguments.to) or arguments.namespace == "":
         raise InvalidSpec(
             "--from, --to and --namespace must not be empty; `kubectl config get-contexts` lists the contexts"
         )
-    if arguments.from_context == arguments.to_context:
-        raise InvalidSpec(f"--from and --to are both {arguments.to_context}; name the contexts of two clusters")
+    if arguments.from_ == arguments.to:
+        raise InvalidSpec(f"--from and --to are both {arguments.to}; name the contexts of two clusters")
     if arguments.exclude_namespace and not arguments.all_namespaces:
         raise InvalidSpec("--exclude-namespace needs --all-namespaces")
     for field, _ in arguments.set:
@@ -112,14 +114,14 @@ def _read_request(arguments: argparse.Namespace) -> MoveRequest:
     return request_of(MoveRequest, arguments)
 
 
-def _connect(arguments: argparse.Namespace, context: str) -> Cluster:
+def _connect(arguments: MoveOptions, context: str) -> Cluster:
     api, namespace = connect_as_user(arguments.kubeconfig, context)
     return Cluster(api, arguments.namespace or namespace)
 
 
-def _question(plan: MovePlan, arguments: argparse.Namespace) -> str:
+def _question(plan: MovePlan, arguments: MoveOptions) -> str:
     pvcs = format_count(sum(len(each.pvcs) for each in plan.namespaces), "PVC")
-    return f"Move {pvcs} from {arguments.from_context} to {arguments.to_context}? The old volumes are retained."
+    return f"Move {pvcs} from {arguments.from_} to {arguments.to}? The old volumes are retained."
 
 
 def _prepare_new_namespaces(plan: MovePlan, target: Cluster) -> None:
@@ -142,7 +144,7 @@ def _grant_namespaces(plan: MovePlan) -> None:
             plan.problems[f"namespace {each.namespace}"] = problem_of(error)
 
 
-def _refuse(plan: MovePlan, arguments: argparse.Namespace) -> int:
+def _refuse(plan: MovePlan, arguments: MoveOptions) -> int:
     """Start nothing. End the interrupted moves whose final runs are outdated, so that their sources get backups."""
     outdated = [NamespaceMove(each) for each in plan.namespaces if each.is_outdated]
     problem = explain_reason(SOURCE_CHANGED, "the source's volumes were used after an earlier move was interrupted")
@@ -151,7 +153,7 @@ def _refuse(plan: MovePlan, arguments: argparse.Namespace) -> int:
     return FAILED
 
 
-def _carry_out(plan: MovePlan, arguments: argparse.Namespace) -> int:
+def _carry_out(plan: MovePlan, arguments: MoveOptions) -> int:
     moves = [NamespaceMove(each) for each in plan.namespaces]
     if moves:
         say("The final backups begin when Cinder has detached the source's volumes.")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import redirect_stdout
@@ -11,6 +10,8 @@ from typing import TextIO
 
 from cinderbank.api.view import VolumeBackup
 from cinderbank.cli.cluster import print_labeled, problem_lines
+from cinderbank.cli.move.options import MoveOptions
+from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
 from cinderbank.cli.suggestions import complete_commands, shell_line
@@ -28,7 +29,7 @@ from cinderbank.errors import format_count
 Lines = Iterator[tuple[str, str]]
 
 
-def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments: argparse.Namespace) -> None:
+def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments: MoveOptions) -> None:
     """Print the plan, to stdout in a dry run and otherwise to stderr."""
     rows: list[Row] = []
     subjects: dict[str, list[str]] = {}
@@ -81,17 +82,17 @@ def print_problems(problems: Mapping[str, ObjectProblem], file: TextIO | None = 
         print_labeled([*lines, ("Meaning:", meaning), ("What to do:", action)], file or sys.stderr)
 
 
-def _summary(plan: MovePlan, problems: Mapping[str, ObjectProblem], arguments: argparse.Namespace) -> dict[str, object]:
+def _summary(plan: MovePlan, problems: Mapping[str, ObjectProblem], arguments: MoveOptions) -> dict[str, object]:
     return {
-        "from": arguments.from_context,
-        "to": arguments.to_context,
+        "from": arguments.from_,
+        "to": arguments.to,
         "alreadyMoved": plan.already_moved,
         "leftOut": plan.left_out,
         "problems": [{"name": label, **asdict(each)} for label, each in problems.items()],
     }
 
 
-def print_refusal(plan: MovePlan, given_up: Sequence[NamespaceMove], arguments: argparse.Namespace) -> None:
+def print_refusal(plan: MovePlan, given_up: Sequence[NamespaceMove], arguments: MoveOptions) -> None:
     if arguments.output == "json":
         print_json({"items": [], "unfinished": []} | _summary(plan, plan.problems, arguments))
     for move in given_up:
@@ -102,7 +103,7 @@ def print_refusal(plan: MovePlan, given_up: Sequence[NamespaceMove], arguments: 
     say("Nothing was moved.")
 
 
-def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: argparse.Namespace) -> None:
+def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: MoveOptions) -> None:
     """Print the moved PVCs to stdout, and the next steps to stderr. The last lines name what has not moved."""
     moved = [each for each in moves if each.is_completed and not each.problem]
     unfinished = [each for each in moves if not each.is_completed and not each.problem]
@@ -119,7 +120,7 @@ def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: arg
     for each in moved:
         print_labeled(_next_steps(each), sys.stderr)
     if any(each.has_unchecked_volumes for each in moved):
-        say(f"Warning: at {arguments.to_context}, {VOLUMES_UNCHECKED}.")
+        say(f"Warning: at {arguments.to}, {VOLUMES_UNCHECKED}.")
     if moved:
         _print_success(moved, arguments)
     if plan.already_moved:
@@ -165,9 +166,9 @@ def _next_steps(move: NamespaceMove) -> Lines:
     yield "Standby:", f"{reverse} lets the source follow the target"
 
 
-def _print_success(moved: Sequence[NamespaceMove], arguments: argparse.Namespace) -> None:
+def _print_success(moved: Sequence[NamespaceMove], arguments: MoveOptions) -> None:
     scope = "--all-namespaces" if len(moved) > 1 else f"--namespace={moved[0].plan.namespace}"
-    overview = shell_line(["cinderbank", "get", f"--context={arguments.to_context}", scope])
+    overview = shell_line(["cinderbank", "get", f"--context={arguments.to}", scope])
     clean_up = (
         f"once the applications work and are backed up at the target, `{overview}`"
         " lists the retained volumes with the commands that delete"
@@ -178,11 +179,11 @@ def _print_success(moved: Sequence[NamespaceMove], arguments: argparse.Namespace
     names = ", ".join(each.plan.namespace for each in moved)
     say(
         f"Moved {count}. The source stays suspended, and the target's scheduled backups are resumed;"
-        f" {FIRST_BACKUP_IS_FULL}. Start the applications of these namespaces at {arguments.to_context}: {names}."
+        f" {FIRST_BACKUP_IS_FULL}. Start the applications of these namespaces at {arguments.to}: {names}."
     )
 
 
-def _print_failure(move: NamespaceMove, arguments: argparse.Namespace) -> None:
+def _print_failure(move: NamespaceMove, arguments: MoveOptions) -> None:
     if move.problem is None:
         return
     if move.is_reverted:
@@ -204,17 +205,15 @@ def _how_to_go_on(source: Side) -> str:
     )
 
 
-def _for_side(problem: ObjectProblem, side: Side, arguments: argparse.Namespace) -> ObjectProblem:
+def _for_side(problem: ObjectProblem, side: Side, arguments: MoveOptions) -> ObjectProblem:
     message = _with_context(problem.message, side, arguments)
     return replace(problem, message=message, action=_with_context(problem.action, side, arguments))
 
 
-def _with_context(text: str, side: Side, arguments: argparse.Namespace) -> str:
+def _with_context(text: str, side: Side, arguments: MoveOptions) -> str:
     """Direct the commands in an operator's advice to its cluster, because the current context may be the other one."""
     cluster = side.cluster
-    where = argparse.Namespace(
-        context=cluster.api.context, namespace=cluster.namespace, kubeconfig=arguments.kubeconfig
-    )
+    where = ClusterOptions(context=cluster.api.context, namespace=cluster.namespace, kubeconfig=arguments.kubeconfig)
     return complete_commands(text, where)
 
 

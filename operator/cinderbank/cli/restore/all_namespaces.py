@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -16,6 +15,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import format_age
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
+from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.restore.recovery_duration import duration_with_cluster_bank
 from cinderbank.cli.restore.reserve import Recovery
 from cinderbank.client.cluster import Cluster
@@ -43,9 +43,9 @@ class _Bucket:
         return self.file.bank(store, writes=False)
 
 
-def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) -> int:
+def restore_cluster(cluster: Cluster, name: str, arguments: RestoreOptions) -> int:
     """Restore the namespaces of the ClusterBackupBank `name`, and return the exit code."""
-    arguments = argparse.Namespace(**vars(arguments) | {"bank": name})
+    arguments = replace(arguments, bank=name)
     request = request_of(AllPvcsRequest, arguments)
     timeout_seconds = arguments.timeout or BANKS_TIMEOUT_SECONDS
     parent = wait_until_accepted(cluster, name, time.monotonic() + timeout_seconds)

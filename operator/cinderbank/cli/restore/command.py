@@ -2,63 +2,35 @@
 
 from __future__ import annotations
 
-import argparse
 import dataclasses
 import sys
 from collections.abc import Iterable
 
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, Finish
-from cinderbank.cli.backends.select import (
-    RUN_OPTIONS,
-    is_local,
-    open_backend,
-    refuse_bucket_time_in_cluster,
-    refuse_ceph_in_cluster,
-    request_of,
-)
+from cinderbank.cli.backends.select import RUN_OPTIONS, open_backend, request_of
 from cinderbank.cli.cluster import cluster_of, print_labeled
-from cinderbank.cli.command import CONFIRMATION, SITE_NAME, Option, int_arg, list_option, options, pair_option
+from cinderbank.cli.command import CONFIRMATION, Option, list_option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.cli.restore.granting import grant_before_planning
-from cinderbank.cli.restore.in_place import roll_back, undo_rollback
-from cinderbank.cli.restore.pvc_options import (
-    NEED_CLUSTER,
-    PVC_OPTIONS,
-    check_mappings,
-    check_pvc_options,
-    label_of,
-    mapping_option,
-    used_flags,
-)
+from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.restore.reserve import reserve
-from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
+from cinderbank.cli.restore.shared_options import BACKUP_OPTIONS, MAPPING_OPTIONS, VOLUME_OPTIONS, mapping_option
+from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.all_namespaces import default_cluster_bank
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
 from cinderbank.client.restore.server_selection import has_wildcard, patterns_among
 from cinderbank.client.restore.servers import members_of
-from cinderbank.client.run_specs import STANDBY_MODES, UserRestoreRequest, restore_specs
-from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
+from cinderbank.errors import CinderbankError
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE
 
-
-class _AsOfAction(argparse.Action):
-    def __call__(
-        self, parser: object, namespace: argparse.Namespace, values: object, option_string: object = None
-    ) -> None:
-        try:
-            namespace.as_of = read_as_of(str(values))
-        except InvalidSpec as error:
-            raise argparse.ArgumentError(self, error.message) from None
-        namespace.as_of_text = values
-
-
-_MODE_HANDLERS = {"--replace": roll_back, "--undo": undo_rollback, "--all-pvcs": reserve, "--reserve": reserve}
 _OVERRIDE = "with --server: use this instead of the original"
 SERVER_OPTIONS = (
     Option(
@@ -74,44 +46,59 @@ SERVER_OPTIONS = (
     mapping_option("network", "a server's network"),
     mapping_option("security-group", "a server's security group"),
 )
-BACKUP_OPTIONS = (
-    Option("--as-of", action=_AsOfAction, metavar="TIME", help=AS_OF_HELP),
-    Option("--site", type=SITE_NAME, help="use only backups that this site wrote"),
-    pair_option("--tag", "NAME=VALUE", "use only backups with this tag"),
-)
-VOLUME_OPTIONS = (
-    Option("--name", help="name of the new volume (default: the original name)"),
-    Option("--volume-type", was="--type", help="volume type of the new volumes"),
-    Option("--availability-zone", was="--zone", help="availability zone of the new volumes"),
-    Option("--size-gib", type=int_arg(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+PVC_OPTIONS = (
+    [
+        Option(
+            "--all-pvcs",
+            action="store_true",
+            help="restore the volume of every PVC in the bank, and reserve it for that PVC (docs/disaster-recovery.md)",
+        ),
+        Option(
+            "--reserve",
+            action="store_true",
+            help="with --pvc: reserve the volume for the PVC, but do not create the PVC",
+        ),
+    ],
     Option(
-        "--standby",
-        choices=tuple(STANDBY_MODES),
-        help="auto takes standby volumes (default), never leaves them alone, as-is takes them without the bank",
+        "--same-run",
+        action="store_true",
+        help="use the newest complete run of each policy, if it is at most two runs back and within the objective",
     ),
-    Option("--delta", action="store_true", help="clone the old volume, and download only what differs (docs/delta.md)"),
-    Option("--delta-from", metavar="VOLUME", help="like --delta, but clone the volume with this name or ID"),
+    Option(
+        "--mixed-runs",
+        action="store_true",
+        help="use the newest backup of each volume, even from different runs; overrides --same-run",
+    ),
+    Option(
+        "-A",
+        "--all-namespaces",
+        action="store_true",
+        help="with --all-pvcs: restore every namespace, each from its own BackupBank",
+    ),
+    Option(
+        "--skip-retired",
+        action="store_true",
+        help="with --all-pvcs: leave out the PVCs that later complete runs of their policy lack",
+    ),
+    *MAPPING_OPTIONS,
 )
 
 
 @options(
+    RestoreOptions,
     Option(
         "volumes",
         nargs="*",
         metavar="VOLUME",
         help="name or ID of the backed-up volume, or a specific backup as its ID, backup/NAME or point/NAME",
     ),
-    list_option(
-        "--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME", was="--claim"
-    ),
+    list_option("--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME"),
     list_option(
         "--server", "restore all volumes of the servers with this name, ID or pattern, and wait (docs/servers.md)"
     ),
-    Option(
-        "--all-volumes", was="--all", action="store_true", help="restore every volume of one site in the bank's catalog"
-    ),
+    Option("--all-volumes", action="store_true", help="restore every volume of one site in the bank's catalog"),
     *BACKUP_OPTIONS,
-    Option("--to-pvc", was="--to-claim", metavar="NAME", help="bind the new volume to this PVC"),
+    Option("--to-pvc", metavar="NAME", help="bind the new volume to this PVC"),
     *VOLUME_OPTIONS,
     BUCKET_TIME,
     *PVC_OPTIONS,
@@ -126,7 +113,7 @@ VOLUME_OPTIONS = (
     CONFIRMATION,
     *RUN_OPTIONS,
 )
-def restore(arguments: argparse.Namespace) -> int:
+def restore(arguments: RestoreOptions) -> int:
     """Restore backups as new volumes or PVCs, at any site that can read the bank.
 
     The command shows a plan and asks for confirmation. It never overwrites an
@@ -139,31 +126,36 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore --server '*' --all-volumes --create-server
       cinderbank restore --all-pvcs --all-namespaces --same-run --wait
     """
-    _check_server_options(arguments)
-    check_pvc_options(arguments)
-    refuse_bucket_time_in_cluster(arguments)
-    refuse_ceph_in_cluster(arguments)
-    if is_local(arguments) and (found := used_flags(arguments, *NEED_CLUSTER)):
-        raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
-    if name := _cluster_bank_of(arguments):
-        from cinderbank.cli.restore.all_namespaces import restore_cluster  # only this mode needs the S3 client
+    if arguments.is_local:
+        return _restore_volumes(arguments)
+    cluster = cluster_of(arguments)
+    if arguments.all_namespaces:
+        name = _cluster_bank_of(cluster, arguments)
+        arguments.check_cluster_bank(name)
+        if name:
+            from cinderbank.cli.restore.all_namespaces import restore_cluster  # only this mode needs the S3 client
 
-        return restore_cluster(cluster_of(arguments), name, arguments)
-    if _reads_bank_of_one_namespace(arguments) and (code := grant_before_planning(arguments)) is not None:
+            return restore_cluster(cluster, name, arguments)
+    elif (code := grant_before_planning(cluster, arguments)) is not None:
         return code
-    for option, handler in _MODE_HANDLERS.items():
-        if used_flags(arguments, option):
-            return handler(OperatorBackend(cluster_of(arguments), arguments), arguments)
+    if arguments.all_pvcs or arguments.reserve:
+        return reserve(OperatorBackend(cluster, arguments), arguments)
+    return _restore_volumes(arguments)
+
+
+def _cluster_bank_of(cluster: Cluster, arguments: RestoreOptions) -> str | None:
+    """Return the ClusterBackupBank whose namespaces are all restored, if any. Raises InvalidSpec."""
+    if arguments.is_without_bank and arguments.bank:  # only the namespaces that exist can have standby volumes
+        return None
+    return arguments.cluster_bank or default_cluster_bank(cluster, arguments.bank)
+
+
+def _restore_volumes(arguments: RestoreOptions) -> int:
+    kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all_volumes else UserRestoreRequest
+    request = request_of(kind, arguments)
     with open_backend(arguments) as backend:
-        kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all else UserRestoreRequest
-        request = request_of(kind, arguments)
-        specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
-        if specs and arguments.all:
-            raise InvalidSpec("specify --all-volumes or names, not both")
-        if not (specs or arguments.all or arguments.server):
-            raise InvalidSpec(
-                f"name what to restore, or use --all-volumes; `{backend.listing_command}` lists the backups"
-            )
+        # This refuses an invalid name or --set before anything is prepared.
+        restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
         if not arguments.dry_run:
             backend.prepare(VOLUME_RESTORE)
         if isinstance(request, ServerRequest):
@@ -173,51 +165,11 @@ def restore(arguments: argparse.Namespace) -> int:
         return _run_plan(backend, plan_named(backend, request), arguments)
 
 
-def _reads_bank_of_one_namespace(arguments: argparse.Namespace) -> bool:
-    if is_local(arguments) or arguments.all_namespaces or arguments.undo or arguments.standby == "as-is":
-        return False
-    selectors = ("--pvc", "--all-pvcs", "--all-volumes", "--server", "--replace")
-    return bool(arguments.volumes or used_flags(arguments, *selectors))  # a usage error grants nothing
-
-
-def _cluster_bank_of(arguments: argparse.Namespace) -> str | None:
-    """Return the ClusterBackupBank whose namespaces are all restored, if any. Raises InvalidSpec."""
-    name, is_as_is = None, arguments.standby == "as-is"
-    if len(used_flags(arguments, "--cluster-bank", "--bank")) > 1:
-        raise InvalidSpec("--cluster-bank cannot be combined with --bank")
-    if arguments.all_namespaces and not (is_as_is and arguments.bank):
-        name = arguments.cluster_bank or default_cluster_bank(cluster_of(arguments), arguments.bank)
-    if not name and (found := used_flags(arguments, "--cluster-bank", "--exclude-namespace")):
-        raise InvalidSpec(f"{found[0]} needs --all-pvcs, --all-namespaces and a ClusterBackupBank")
-    if name and (found := used_flags(arguments, "--map-namespace", "--credentials")):
-        raise InvalidSpec(
-            f"{found[0]} cannot be used with ClusterBackupBank {name}, which restores each namespace under its own name"
-            " and with the cluster's credentials"
-        )
-    if name and is_as_is:
-        raise InvalidSpec(
-            f"--standby as-is does not read the bank, so it cannot find missing namespaces; with --bank {name}, it"
-            " restores those that exist"
-        )
-    return name
-
-
-def _check_server_options(arguments: argparse.Namespace) -> None:
-    if arguments.server:
-        if arguments.volumes or used_flags(arguments, "--pvc", "--all-pvcs", "--to-pvc"):
-            raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc or --all-pvcs")
-        if any(field.endswith("drill") for field, _ in arguments.set):
-            raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
-        check_mappings(arguments, "--map-flavor", "--map-network", "--map-security-group")
-    elif misplaced := used_flags(arguments, *(each.names[0] for each in SERVER_OPTIONS)):
-        raise InvalidSpec(f"{misplaced[0]} needs --server")
-
-
 def _warn(warnings: Iterable[RunWarning]) -> None:
     print_labeled((("Warning:", each.message) for each in warnings), sys.stderr)
 
 
-def _restore_servers(backend: Backend, request: ServerRequest, arguments: argparse.Namespace) -> int:
+def _restore_servers(backend: Backend, request: ServerRequest, arguments: RestoreOptions) -> int:
     # Their SDK takes a second to load.
     from cinderbank.cli.restore.project import restore_project
     from cinderbank.cli.servers import ServerRestore
@@ -229,7 +181,7 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: argpar
         if has_wildcard(name) and name not in patterns:
             say(f"Warning: a server is named {name!r}, so that is not used as a pattern.")
     try:
-        if patterns or request.all:
+        if patterns or request.all_volumes:
             return restore_project(backend, request, catalog, arguments)
         servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, catalog.points)
     except CinderbankError:
@@ -238,7 +190,7 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: argpar
     return _run_plan(backend, servers.plan(backend, gaps, may_lag=catalog.may_lag), arguments, servers.finish)
 
 
-def _run_plan(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+def _run_plan(backend: Backend, plan: RestorePlan, arguments: RestoreOptions, finish: Finish | None = None) -> int:
     """Confirm and start the plan, and return the exit code. Interrupted restores resume even if the user declines."""
     code = FAILED if plan.problems else OK
     if plan.dry_runs and (stop_code := review_plan(plan, arguments)) is not None:

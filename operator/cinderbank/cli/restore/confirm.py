@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 
 from cinderbank.cli import kube_context
+from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.cluster import print_labeled, print_problems
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.option_types import ConfirmOptions
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.output.streams import flush_error
 from cinderbank.client.restore.choice import NO_COMMON_RUN
@@ -23,7 +24,7 @@ FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
 def review_plan(
     plan: RestorePlan,
-    arguments: argparse.Namespace,
+    arguments: BackendOptions,
     *,
     asks: bool = True,
     fields: Row | None = None,
@@ -41,10 +42,7 @@ def review_plan(
 
 
 def show_restore_plan(
-    plan: RestorePlan,
-    arguments: argparse.Namespace,
-    fields: Row | None = None,
-    more_lines: Iterable[tuple[str, str]] = (),
+    plan: RestorePlan, arguments: BackendOptions, fields: Row | None = None, more_lines: Iterable[tuple[str, str]] = ()
 ) -> None:
     lines = [("Note:", FIRST_BACKUP_IS_FULL)] if plan.keeps_new_volumes else []
     if any(row.get("deltaFrom") for row in plan.rows):
@@ -59,10 +57,10 @@ def show_restore_plan(
 
 
 def print_plan(
-    sheet: PlanTable, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
+    sheet: PlanTable, arguments: BackendOptions, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
 ) -> None:
     """Print a plan, to stdout in a dry run and otherwise to stderr. `fields` extend the JSON, `lines` the text."""
-    as_of = vars(arguments).get("as_of")
+    as_of = arguments.wanted_backups.as_of
     if arguments.dry_run and arguments.output == "json":
         refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
         document = {
@@ -94,7 +92,7 @@ def print_reminders(plan: PlanTable) -> None:
 
 
 def confirm_restores(
-    count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None, *, standbys: int = 0
+    count: int, arguments: BackendOptions, pods: Sequence[str] | None = None, *, standbys: int = 0
 ) -> bool:
     """Return True if the user agrees to start `count` restores. They are a rollback unless `pods` is None."""
     if pods is None and standbys:
@@ -106,7 +104,7 @@ def confirm_restores(
     return confirm(f"{question} The current volumes are retained.", arguments)
 
 
-def confirm(question: str, arguments: argparse.Namespace) -> bool:
+def confirm(question: str, arguments: ConfirmOptions) -> bool:
     """Return True if the user agrees or gave --yes. Accept no reply if the plan or question could not be shown."""
     if arguments.yes:
         return True

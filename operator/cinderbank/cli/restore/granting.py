@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 
 from cinderbank.api.view import BackupBank
-from cinderbank.cli.cluster import cluster_of, print_labeled, suggest
+from cinderbank.cli.backends.options import BackendOptions
+from cinderbank.cli.cluster import print_labeled, suggest
 from cinderbank.cli.exit_codes import FAILED
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
 from cinderbank.client import grants
 from cinderbank.client.advice import explain_reason
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import Raw
 from cinderbank.ports.visibility import NOT_GRANTED
 
 
-def grant_before_planning(arguments: argparse.Namespace) -> int | None:
+def grant_before_planning(cluster: Cluster, arguments: BackendOptions) -> int | None:
     """Make the grant if it is missing, because the operator plans only with backups that the namespace sees. Return the
     exit code if the command must not go on."""
-    cluster = cluster_of(arguments)
+    if arguments.is_without_bank:
+        return None
     bank = _find_cluster_bank(cluster, arguments)
     visibility = grants.read_visibility(bank)
     if bank is None or visibility is None or not visibility.hides_backups:
@@ -51,9 +52,9 @@ def grant_before_planning(arguments: argparse.Namespace) -> int | None:
     return None if sys.stdin.isatty() else FAILED
 
 
-def _find_cluster_bank(cluster: Cluster, arguments: argparse.Namespace) -> Raw | None:
+def _find_cluster_bank(cluster: Cluster, arguments: BackendOptions) -> Raw | None:
     try:
-        bank = cluster.bank(arguments.bank or value_at(vars(arguments), "credentials.clusterBank"))
+        bank = cluster.bank(arguments.bank or arguments.cluster_bank_of_credentials)
     except (InvalidSpec, Forbidden):
         return None  # the command reports that if it needs the BackupBank
     return grants.wait_until_validated(cluster, bank) if BackupBank(bank).spec.cluster_bank else None

@@ -2,26 +2,22 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout, suppress
-from functools import partial
 
-from cinderbank.cli.backends.in_cluster import OperatorBackend, follow, watch
+from cinderbank.cli.backends.in_cluster import follow, watch
+from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
-from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.cluster import print_labeled, suggest
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.restore.confirm import print_plan, print_reminders, review_plan
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback, plan_undo
 from cinderbank.client.pvc.rollbacks import REPORTED_ANNOTATION, PvcRestore, RollbackRestores
 from cinderbank.client.restore.plan import EarlierRollback, PlanTable, RestorePlan, start_plan
-from cinderbank.client.restore.requests import RollbackRequest, UndoRequest
 from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
@@ -31,15 +27,8 @@ _RESUME_TEXTS = {
 }
 
 
-def roll_back(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
-    return run_plan(backend.cluster, arguments, partial(plan_rollback, backend, request_of(RollbackRequest, arguments)))
-
-
-def undo_rollback(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
-    return run_plan(backend.cluster, arguments, partial(plan_undo, backend, request_of(UndoRequest, arguments)))
-
-
-def run_plan(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[[], RestorePlan]) -> int:
+def run_plan(cluster: Cluster, arguments: BackendOptions, planner: Callable[[], RestorePlan]) -> int:
+    """Run the rollback or undo that `planner` plans, or continue an earlier one. Return the exit code."""
     while (plan := planner()).earlier:
         earlier = RollbackRestores([*map(PvcRestore, plan.existing.values())])
         if plan.earlier is EarlierRollback.UNDONE:
@@ -61,7 +50,7 @@ def run_plan(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[
     return code
 
 
-def _resume(cluster: Cluster, arguments: argparse.Namespace, earlier: RollbackRestores, state: str) -> int:
+def _resume(cluster: Cluster, arguments: BackendOptions, earlier: RollbackRestores, state: str) -> int:
     text = f"An earlier command {state}: {format_names([each.title for each in earlier.members])}."
     if arguments.dry_run:
         print_plan(PlanTable("", [], [f"{text} Without --dry-run this command only shows the result."]), arguments)
@@ -70,7 +59,7 @@ def _resume(cluster: Cluster, arguments: argparse.Namespace, earlier: RollbackRe
     return _follow_rollback(cluster, arguments, [each.raw for each in earlier.members])
 
 
-def _cancel_set(cluster: Cluster, arguments: argparse.Namespace, found: RollbackRestores) -> bool:
+def _cancel_set(cluster: Cluster, arguments: BackendOptions, found: RollbackRestores) -> bool:
     say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.claims)}.")
     for each in found.members:
         if not each.has_ended and not each.is_given_up:
@@ -81,7 +70,7 @@ def _cancel_set(cluster: Cluster, arguments: argparse.Namespace, found: Rollback
     return not remaining
 
 
-def _follow_rollback(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]) -> int:
+def _follow_rollback(cluster: Cluster, arguments: BackendOptions, restores: list[Raw]) -> int:
     began = time.monotonic()
 
     def finish(found: Sequence[Raw]) -> int:
@@ -107,7 +96,7 @@ def _follow_rollback(cluster: Cluster, arguments: argparse.Namespace, restores: 
     return follow(cluster, restores, arguments, is_stalled, finish, is_blocked)
 
 
-def _print_retained_volumes(arguments: argparse.Namespace, completed: Sequence[PvcRestore]) -> None:
+def _print_retained_volumes(arguments: BackendOptions, completed: Sequence[PvcRestore]) -> None:
     kept = [each for each in completed if each.swap.old_volume]
     if not kept:
         return
@@ -119,7 +108,7 @@ def _print_retained_volumes(arguments: argparse.Namespace, completed: Sequence[P
         print_labeled([("To undo:", suggest(arguments, "rollback", "--undo", kept[0].title))], width=9)
 
 
-def _print_already_undone(arguments: argparse.Namespace, undos: Sequence[PvcRestore]) -> None:
+def _print_already_undone(arguments: BackendOptions, undos: Sequence[PvcRestore]) -> None:
     text = f"This rollback is already undone, so nothing is changed: {format_names([each.claim for each in undos])}."
     if undos[0].undoes:
         text += f" {suggest(arguments, 'rollback', '--undo', undos[0].title)} reverts the undo."

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import redirect_stdout
@@ -15,6 +14,7 @@ from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import Row, print_table, say
 from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, confirm, print_plan, print_reminders
+from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.servers import (
     ServerOrder,
     build_servers,
@@ -50,7 +50,7 @@ _SERVER_COLUMNS = "server originalID snapshotAt action message"
 
 
 def restore_project(
-    backend: Backend, request: ServerRequest, candidates: BackupCandidates, arguments: argparse.Namespace
+    backend: Backend, request: ServerRequest, candidates: BackupCandidates, arguments: RestoreOptions
 ) -> int:
     """Return the exit code, which is 0 only if everything that the request means is in the project."""
     options = server_options(request)
@@ -106,7 +106,7 @@ def _reused_rows(plan: ProjectPlan) -> list[Row]:
 
 
 def _show_plan(
-    plan: ProjectPlan, server_plans: Mapping[str, ServerPlan], request: ServerRequest, arguments: argparse.Namespace
+    plan: ProjectPlan, server_plans: Mapping[str, ServerPlan], request: ServerRequest, arguments: RestoreOptions
 ) -> None:
     rows = []
     for step in plan.servers:
@@ -127,7 +127,7 @@ def _show_plan(
     print_plan(plan.table, arguments, {"servers": rows, "alreadyRestored": reused, "continued": continued}, lines)
 
 
-def _confirm(plan: ProjectPlan, arguments: argparse.Namespace) -> bool:
+def _confirm(plan: ProjectPlan, arguments: RestoreOptions) -> bool:
     new_servers = [each for each in plan.servers if each.action is ServerAction.CREATE]
     if not new_servers and not plan.table.rows:
         return True

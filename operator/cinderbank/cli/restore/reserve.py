@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from collections.abc import Iterable, Set
@@ -16,6 +15,7 @@ from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.restore.recovery_duration import PlanDuration, duration_with_own_banks
 from cinderbank.cli.restore.recovery_progress import RecoveryProgress
 from cinderbank.client.advice import has_failed, has_succeeded, is_stalled
@@ -39,8 +39,8 @@ _RECHECK_SECONDS = 10.0
 """How long the operator gets to check stalled restores again."""
 
 
-def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
-    request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
+def reserve(backend: OperatorBackend, arguments: RestoreOptions) -> int:
+    request = request_of(ReserveRequest if arguments.pvc else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
     shown = with_readiness_problems(plan, request)
     duration = duration_with_own_banks(plan, backend.cluster) if arguments.all_namespaces else PlanDuration()
@@ -54,9 +54,7 @@ def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
 class Recovery:
     """The restores of one command. Use it in a `with` block. A label is NAMESPACE/PVC."""
 
-    def __init__(
-        self, cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace
-    ) -> None:
+    def __init__(self, cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: RestoreOptions) -> None:
         self._cluster = cluster
         self._api = cluster.api
         self._plan = plan
@@ -75,7 +73,7 @@ class Recovery:
         for label, raw in _existing(plan).items():
             self._progress.count(label, raw)
         # The few PVCs that a user names get a line each.
-        self._details = ProgressDisplay() if request.claim else None
+        self._details = ProgressDisplay() if request.pvc else None
 
     def __enter__(self) -> Recovery:
         return self
@@ -263,7 +261,7 @@ class Recovery:
                 f"The scheduled backups of these namespaces are suspended here: {format_names(suspended)}. If their"
                 f" applications are going to run here, run `cinderbank resume{scope}`."
             )
-        scope = " This applies only to the PVCs that you named." if request.claim else ""
+        scope = " This applies only to the PVCs that you named." if request.pvc else ""
         say(f"Every volume is reserved for its PVC, or bound to it. {readiness.verdict()}{scope}")
         return FAILED if readiness.problems else OK
 

@@ -31,11 +31,6 @@ class BackupRow(NamedTuple):
     bootable: bool = True
 
 
-def list_in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
-    """Read the newest `most` backups."""
-    return read_rows(bank, StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now()).keys)
-
-
 def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[list[BackupRow], list[RunWarning]]:
     """Read the newest `most` backups, and each volume's last few that began before `until`, so that no volume is
     missed. Also return a warning if others are left out."""

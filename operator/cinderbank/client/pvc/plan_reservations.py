@@ -107,7 +107,7 @@ class _NamespacePlan:
         if not others and not self.existing:
             return plans
         action = "If the PVC did not exist then, let it be created empty. Otherwise restore it alone, with --pvc."
-        if request.claim and others:  # named PVCs are restored all or none
+        if request.pvc and others:  # named PVCs are restored all or none
             command = pvc_command(self.backend, request, ["restore", "--reserve", "--wait"], others)
             action = f"To restore only the other PVCs, run {command}."
         return advise_pvcs_without_backup(plans, request, action)
@@ -470,14 +470,14 @@ def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> Resto
     plan = replace(plan, warnings=warnings, reminders=reminders_of([*dry_runs, *lookups]))
     objects = {label: body for part in parts.values() for label, body in part.objects.items()}
     # Named PVCs are restored all or none, apart from consistency groups for which the user has to choose.
-    if request.claim and any(each.reason != NO_COMMON_RUN for each in plan.problems.values()):
+    if request.pvc and any(each.reason != NO_COMMON_RUN for each in plan.problems.values()):
         objects = {}
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=bool(rows), namespaces=parts)
 
 
 def _checks_creators(request: ReserveRequest) -> bool:
     """Return False if the user has requested only reserved volumes, so that no PVC is created for a controller."""
-    return not request.claim and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in request.set]
+    return not request.pvc and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in request.set]
 
 
 def assess_readiness(parts: Mapping[str, RestorePlan], request: ReserveRequest) -> operator_managed.SyncReadiness:

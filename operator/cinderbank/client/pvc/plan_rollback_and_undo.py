@@ -118,20 +118,20 @@ def _identity_of(request: InPlaceRequest) -> str:
     }
     if isinstance(request, RollbackRequest):
         given |= {
-            "to_claim": request.to_claim,
+            "to_claim": request.to_pvc,
             "as_of_text": request.as_of_text,
             "site": request.site,
             "mixed_runs": request.mixed_runs,
             "name": request.name,
-            "type": request.type,
-            "zone": request.zone,
+            "type": request.volume_type,
+            "zone": request.availability_zone,
             "size_gib": request.size_gib,
             "map_namespace": request.map_namespace,
             "map_class": request.map_class,
             "map_type": request.map_type,
             "map_zone": request.map_zone,
         }
-    return digest(sorted(set(request.claim)), {key: value for key, value in given.items() if value})
+    return digest(sorted(set(request.pvc)), {key: value for key, value in given.items() if value})
 
 
 def plan_replacement(cluster: Cluster, request: InPlaceRequest, propose: Proposer) -> RestorePlan:
@@ -338,7 +338,7 @@ def select_pvcs(cluster: Cluster, arguments: InPlaceRequest, existing: Collectio
         return lookup.select_by_stateful_set(cluster, arguments.statefulset, existing)
     if arguments.selector:
         return lookup.select_by_labels(cluster, arguments.selector)
-    return SelectedPvcs(sorted({each.rpartition("/")[2] for each in arguments.claim}))
+    return SelectedPvcs(sorted({each.rpartition("/")[2] for each in arguments.pvc}))
 
 
 def require_one_set(claims: Collection[str]) -> None:

@@ -29,7 +29,7 @@ NO_COMMON_RUN = "NoCommonRun"
 
 
 def choice_mode_of(request: UserRestoreRequest) -> RunChoiceMode:
-    if request.mixed_runs or (len(request.volumes) + len(request.claim) == 1 and not request.same_run):
+    if request.mixed_runs or (len(request.volumes) + len(request.pvc) == 1 and not request.same_run):
         return RunChoiceMode.MIXED
     return RunChoiceMode.SAME_RUN if request.same_run else RunChoiceMode.GROUPS
 

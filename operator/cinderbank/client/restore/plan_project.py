@@ -103,17 +103,17 @@ class ProjectPlanner:
     def plan(self) -> ProjectPlan:
         """Raises InvalidSpec if the site is not clear or the catalog may lack servers, SourceGone if nothing matches."""
         request = self.request
-        site_volumes = self.backend.volumes(request.site or (None if request.all else self.catalog.only_site()))
+        site_volumes = self.backend.volumes(request.site or (None if request.all_volumes else self.catalog.only_site()))
         site = site_volumes[0][0]
         copy_ids = {each.id for each in self.state.servers if restored_from(each)}
         selection = self.catalog.select(site, self.state.begun, copy_ids)
-        if not selection.servers and not request.all:
+        if not selection.servers and not request.all_volumes:
             raise next(iter(selection.errors.values()))
         servers = [self.state.step_for(each, creates=request.create_server) for each in selection.servers]
         if self.may_lag:
             servers = self._compared_with_bank(servers)
         members = self._plan_members(servers)
-        all_ids = {volume_id for _, volume_id in site_volumes if request.all}
+        all_ids = {volume_id for _, volume_id in site_volumes if request.all_volumes}
         remaining_ids = all_ids - self._volumes_kept_by(servers)
         copied_ids = remaining_ids.intersection(self.state.restored_among(all_ids))
         singles = self._plan_remaining(site, sorted(remaining_ids - copied_ids), servers)
@@ -189,7 +189,7 @@ class ProjectPlanner:
             return step.server_set.members
         # A volume that has outlived its server has newer backups. If this command covers those, one copy is enough.
         moved = {each.volume_id for each in step.server_set.members} - self.catalog.volumes_kept_by(step.server_set)
-        if moved and not self.request.all:
+        if moved and not self.request.all_volumes:
             moved &= self._volumes_kept_by(servers)
         return [each for each in step.server_set.members if each.volume_id not in moved]
 

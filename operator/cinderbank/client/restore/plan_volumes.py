@@ -135,14 +135,14 @@ def _build_plan(
     dry_runs = add_warnings(backend.plan(new)) if new else []
 
     def command(labels: Sequence[str], option: str) -> str:
-        pvcs = {f"claim/{each}": f"--pvc={each}" for each in request.claim}
+        pvcs = {f"claim/{each}": f"--pvc={each}" for each in request.pvc}
         return backend.suggest("restore", *(pvcs.get(it, it) for it in labels), *request.options(option), "--wait")
 
     if not isinstance(request, ServerRequest):  # its sets are chosen before the dry runs
         choice = choose_backups(histories_of(dry_runs), choice_mode_of(request))
         dry_runs = apply_choice(backend, request, with_refusals(dry_runs, choice, command), choice)
     possible = [each.label for each in dry_runs if not each.problem]
-    if request.claim and not request.volumes and possible:
+    if request.pvc and not request.volumes and possible:
         action = f"To restore only the other PVCs, run {command(possible, run_option(request))}."
         dry_runs = advise_pvcs_without_backup(dry_runs, request, action)
     # After the loss of a site, one volume without a good backup must not hold back the others.

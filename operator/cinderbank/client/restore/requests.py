@@ -11,7 +11,7 @@ from cinderbank.facts import BackupSelector
 
 
 class AllVolumesRequest(UserRestoreRequest):
-    """--all: restores every volume of one site."""
+    """--all-volumes: restores every volume of one site."""
 
 
 @dataclass(kw_only=True)
@@ -29,8 +29,8 @@ class ServerRequest(UserRestoreRequest):
     map_flavor: Sequence[tuple[str, str]] = ()
     map_network: Sequence[tuple[str, str]] = ()
     map_security_group: Sequence[tuple[str, str]] = ()
-    all: bool = False
-    """--all-volumes: also restores the other volumes of the site."""
+    all_volumes: bool = False
+    """Also restores the other volumes of the site."""
 
     @property
     def wanted(self) -> BackupSelector:
@@ -48,12 +48,12 @@ class InPlaceRequest(RunRequest):
 
 @dataclass(kw_only=True)
 class RollbackRequest(InPlaceRequest, UserRestoreRequest):
-    """--replace: restores PVCs in place."""
+    """Restores PVCs in place."""
 
 
 @dataclass(kw_only=True)
 class UndoRequest(InPlaceRequest):
-    """--undo: gives PVCs their retained volumes back. `volumes` may name the restore to undo."""
+    """Gives PVCs their retained volumes back. `volumes` may name the restore to undo."""
 
     undo: bool = True
 
@@ -71,7 +71,7 @@ class AllPvcsRequest(ReserveRequest):
 
 
 def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:
-    if len(labels) > 1 and (arguments.name or arguments.to_claim):
+    if len(labels) > 1 and (arguments.name or arguments.to_pvc):
         raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")
     if len(labels) > 1 and arguments.delta_from:
         raise InvalidSpec(f"--delta-from is for one volume, but this command restores {len(labels)}; use --delta")

@@ -14,7 +14,7 @@ from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.maintenance.gc import GcRules
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.metadata.inventory import read_deletion_records
-from cinderbank.bank.metadata.keyring import add_kek, remove_kek, replace_kek
+from cinderbank.bank.metadata.keyring import add_kek, remove_kek
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
@@ -353,12 +353,11 @@ def test_a_repair_commits_only_what_no_collection_can_be_deleting(store, is_base
     assert (bank_on(store).find(NEW) is None) == is_base_deleted
 
 
-@pytest.mark.parametrize("remove", [remove_kek, partial(replace_kek, new=KeyEncryptionKey(b"x" * 32))])
-def test_no_key_is_removed(store, remove):
+def test_no_key_is_removed(store):
     keys = back_up(store, chunks("ab"), keks=[OLD_KEY, NEW_KEY]).keys
     before = dict(store.objects)
     with pytest.raises(Unsupported, match="--listings-are-current"):
-        remove(keys, OLD_KEY.id)
+        remove_kek(keys, OLD_KEY.id)
     assert store.objects == before
 
 

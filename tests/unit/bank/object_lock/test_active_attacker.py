@@ -19,13 +19,13 @@ from cinderbank.bank.history.point_in_time import FirstVersionView
 from cinderbank.bank.maintenance.repair import DefectKind
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import report_drill
-from cinderbank.bank.metadata.keyring import add_kek, check_keys, replace_kek
+from cinderbank.bank.metadata.keyring import add_kek, check_keys
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector
-from tests.fakes.backups import SITE, VOLUME
+from tests.fakes.backups import SITE, VOLUME, rotate_kek
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
 from tests.sweeps import sampled
@@ -214,7 +214,7 @@ def test_work_on_the_keys_just_before_a_change_of_the_mode_is_not_taken_for_a_th
     site.nights(1)
     site.store.now += 20 * DAY
     if work == "key replaced":
-        replace_kek(site.bank().keys, KEK.id, OTHER_KEK)
+        rotate_kek(site.bank().keys, KEK.id, OTHER_KEK)
         site.options["keks"] = [OTHER_KEK]
     elif work == "key wrapped again":
         add_kek(site.bank().keys, OTHER_KEK)

@@ -12,9 +12,10 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.metadata.keyring import add_kek, remove_kek, replace_kek
+from cinderbank.bank.metadata.keyring import add_kek, remove_kek
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import DataCorrupt, Forbidden
+from tests.fakes.backups import rotate_kek
 from tests.fakes.locked_site import DAY, LOCK, ravage
 from tests.fakes.object_store import Crash
 from tests.fakes.versioned_store import VersionedMemoryStore
@@ -126,7 +127,7 @@ def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer()
             raise Forbidden(key)
 
     site.store.before_request = refuse
-    replace_kek(site.bank(lock=None).keys, KEK.id, new)
+    rotate_kek(site.bank(lock=None).keys, KEK.id, new)
     kill_from(site.store, math.inf)
     site.options["keks"] = [new]
     site.store.requests.clear()
@@ -177,7 +178,7 @@ def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning
             store.requests.clear()
             store.before_request, store.has_named_version = answer, False
             with suppress(Crash):
-                replace_kek(site.bank(lock=None, keks=[KEK, new] if was_killed else [KEK]).keys, KEK.id, new)
+                rotate_kek(site.bank(lock=None, keks=[KEK, new] if was_killed else [KEK]).keys, KEK.id, new)
                 break
             was_killed = True
         kill_from(store, math.inf)

@@ -318,7 +318,7 @@ def test_a_long_list_is_printed_as_it_comes(capsys: pytest.CaptureFixture[str]) 
 
 
 def test_help_needs_no_bank() -> None:
-    code = "from cinderbank.cli.bank import run; import sys; sys.exit(run(['--help']))"
+    code = "from cinderbank.cli import main; import sys; sys.exit(main(['bank', '--help']))"
     child = subprocess.run([sys.executable, "-c", code], stdout=subprocess.PIPE, check=True)
     assert b"usage: cinderbank bank" in child.stdout
 

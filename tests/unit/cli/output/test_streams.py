@@ -201,7 +201,6 @@ ROWS = {
     "bank key generate": Row("new.key", "created", lambda world: Path("new.key").read_bytes()),
     "bank key add": Row("c.key", "{c}", lambda world: world.has_keys("abc"), World.add_keys),
     "bank key remove": Row("{a}", "{a}", lambda world: world.has_keys("b"), World.add_keys),
-    "bank key rotate": Row("{a} c.key", "{c}", lambda world: world.has_keys("bc"), World.add_keys),
     "bank policy": Row("", "s3:GetObject"),
     "bank verify-store": Row("", "readAfterWrite"),
     "completion": Row("bash", "complete"),
@@ -210,7 +209,6 @@ ROWS = {
     "crds": Row("", "CustomResourceDefinition"),
     "version": Row("", "cinderbank"),
 }
-ROWS |= {alias: ROWS[name] for alias, name in registry.ALIASES.items()}
 LOSSES = {"stdout closed": closed(1), "stdout full": full(1), "stderr closed": closed(2), "stderr full": full(2)}
 
 

@@ -1,12 +1,11 @@
 """The text of a plan stays short if many PVCs cannot be restored."""
 
-from argparse import Namespace
-
+from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.restore.plan import PlanTable
 
-DRY_RUN = Namespace(dry_run=True, output=None)
+DRY_RUN = BackendOptions(dry_run=True)
 
 
 def lines_of(problems, capsys):

@@ -4,7 +4,6 @@ import json
 import os
 import subprocess
 import sys
-from argparse import Namespace
 from dataclasses import replace
 from datetime import timedelta
 
@@ -15,7 +14,7 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_cluster import find_in_other_banks
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.restore.dry_run import PlannedRestore, volumes_in_catalog, with_lost_warnings
-from cinderbank.client.run_specs import restore_specs
+from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, PointKey
@@ -127,7 +126,6 @@ def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, name
 
 @pytest.mark.parametrize("claims", [["shop/data", "blog/data"], ["data", "blog/data"]])
 def test_claims_of_two_namespaces_do_not_race_for_one_name(claims):
-    unset = dict.fromkeys(("site", "as_of", "name", "type", "zone", "size_gib", "to_claim"))
-    arguments = Namespace(volumes=[], claim=claims, tag=[], set=[], **unset)
+    arguments = UserRestoreRequest(pvc=claims)
     with pytest.raises(InvalidSpec, match=f"{claims[0]} and blog/data.*--to-pvc"):
         restore_specs(arguments, "main", {}, "team")

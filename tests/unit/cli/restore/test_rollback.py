@@ -1,4 +1,4 @@
-"""`cinderbank rollback` does the same as `restore --replace` and `restore --undo`."""
+"""`cinderbank rollback` finds an interrupted rollback, and refuses options that do not go together."""
 
 import re
 import shlex
@@ -19,27 +19,24 @@ BY_LABEL = (
 )
 DIGESTS = {
     "--statefulset db --as-of '2 hours ago' --wait": "7610de62d1cc317c",
-    f"--claim old/data --to-claim data --type ssd --zone z1 {MORE}": "3da85d02da4e2695",
     f"--pvc old/data --to-pvc data --volume-type ssd --availability-zone z1 {MORE}": "3da85d02da4e2695",
     BY_LABEL: "040bf65cf822a9c8",
-    "--pvc wal --claim data --undo": "50f080cbf4a2957d",
+    "--pvc wal --pvc data --undo": "50f080cbf4a2957d",
     "restore/data-1 --undo": "3cd2c34a0e3bffb8",
 }
-"""The labels that `restore` put on its VolumeRestores before the aliases were added. They must never change."""
+"""The labels that earlier releases put on the VolumeRestores. They must never change."""
 
 
-@pytest.mark.parametrize("command", ["restore", "rollback"])
 @pytest.mark.parametrize(("words", "digest"), DIGESTS.items())
-def test_an_interrupted_rollback_is_continued_by_either_command(command, words, digest, monkeypatch, capsys):
+def test_an_interrupted_rollback_is_continued(words, digest, monkeypatch, capsys):
     kube = FakeKube()
     [raw] = build_set_members("interrupted", digest, {"data": with_replace_mode({}, "data", "old")}).values()
     raw["metadata"]["namespace"] = "team"
     kube.put(object_path("VolumeRestore", "team", name := raw["metadata"]["name"]), raw)
-    monkeypatch.setattr("cinderbank.cli.restore.command.cluster_of", lambda _: Cluster(kube, "team"))
+    monkeypatch.setattr("cinderbank.cli.restore.rollback.cluster_of", lambda _: Cluster(kube, "team"))
     monkeypatch.setattr("cinderbank.cli.backends.in_cluster._poll_states", lambda _, objects, *more: [objects])
-    mode = ["--replace"] if command == "restore" and "--undo" not in words else []
 
-    assert main([command, *shlex.split(words), *mode, "-n", "team"]) == 75
+    assert main(["rollback", *shlex.split(words), "-n", "team"]) == 75
 
     said = capsys.readouterr().err
     assert f"it is in progress: restore/{name}" in said
@@ -54,11 +51,6 @@ def flags_of(command):
     return {flag for each in options_of(registry.load(command)) for flag in each.names if flag.startswith("-")}
 
 
-def test_it_has_only_the_options_of_restore_that_apply():
-    assert flags_of("rollback") < flags_of("restore")
-    assert flags_of("rollback").isdisjoint({"--replace", "--reserve", "--all-pvcs", "--server", "--os-cloud"})
-
-
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -69,6 +61,14 @@ def test_it_has_only_the_options_of_restore_that_apply():
         ("--undo restore/a --map-namespace a=b", "--undo cannot be combined with --map-namespace"),
         ("--undo restore/a --volume-type a", "--undo cannot be combined with --volume-type"),
         ("--statefulset db --pvc a", "--statefulset cannot be combined with --pvc"),
+        ("--statefulset db -l a=b", "--statefulset cannot be combined with --selector"),
+        ("-l a=b --to-pvc a", "--selector cannot be combined with --to-pvc"),
+        ("--pvc a --undo --as-of today", "--undo cannot be combined with --as-of"),
+        ("--undo backup/a", "either one restore/NAME"),
+        ("--undo restore/a --pvc b", "either one restore/NAME"),
+        ("--undo restore/a --bank bank.yaml", "--undo needs a cluster"),
+        ("--pvc a --map-zone a=b --map-zone a=c", "gives 'a' two new names"),
+        ("--pvc a --set source.bank.backupID=x", "--set source.bank.backupID cannot"),
         ("--pvc a --set dryRun=true", "cannot be combined with a rollback"),
         ("--pvc a --bank bank.yaml", "a rollback needs a cluster"),
     ],

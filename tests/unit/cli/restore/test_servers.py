@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from argparse import Namespace
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -16,6 +15,7 @@ from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.servers import ServerRestore
 from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.servers import ServerMember, choose_server_set
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
@@ -86,8 +86,7 @@ def test_doubts_about_consistency_are_warnings() -> None:
 def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.CaptureFixture[str]) -> None:
     name = "--x'; $(reboot)"
     members = run(1, name=name, flavor=Flavor(name="a b"), ports=(Port(network="old"),), key_name="ops")
-    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server", "flavor", "image", "security_group"))
-    arguments = Namespace(server=["s1"], tag=[], network=["new"], key_name="", **unset)
+    arguments = ServerRequest(server=["s1"], network=["new"], key_name="")
     servers = ServerRestore(arguments, members, lambda: pytest.fail("it needs no cloud"))
     restores = [
         {"kind": "VolumeRestore", "metadata": {"name": label}, "spec": {"source": source}}
@@ -151,8 +150,7 @@ def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
 
 
 def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
-    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server", "image"))
-    servers = ServerRestore(Namespace(server=["db"], tag=[], **unset), run(1), None)
+    servers = ServerRestore(ServerRequest(server=["db"]), run(1), None)
     resolved = {"backupID": "root-2", "snapshotTime": (START + timedelta(2)).isoformat()}
     status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
     servers.compare_with_bank(lambda _: PlannedRestore("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))

@@ -17,7 +17,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.tables import for_each_row
 
 
-def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=False, old_zone="nova", **options):
+def warnings_of(old_type="ssd", volumes=1, defaults=None, may_use_standbys=False, old_zone="nova", **options):
     cloud = FakeCloud(FakeClock(), Faults())
     cloud.quotas[""] = {"volumes": volumes, "snapshots": 10, "gigabytes": 100}
     store = MemoryStore()
@@ -25,7 +25,7 @@ def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=Fa
     preflight = Preflight.of_cinder(FakeCinder(cloud), defaults, may_use_standbys=may_use_standbys)
     spec = pvc_spec(UserRestoreRequest(**options), "cluster", {"clusterBank": "cluster"}, ("team", "data"))
     plan = preflight.check(
-        bank_on(store), replace(describe(sample("t")), volume_type=volume_type, availability_zone=old_zone), spec
+        bank_on(store), replace(describe(sample("t")), volume_type=old_type, availability_zone=old_zone), spec
     )
     return [each.reason for each in plan.warnings]
 
@@ -33,9 +33,9 @@ def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=Fa
 @for_each_row(
     {
         "everything fits": ({}, []),
-        "the type is missing": ({"volume_type": "gold"}, ["VolumeTypeSubstituted"]),
+        "the type is missing": ({"old_type": "gold"}, ["VolumeTypeSubstituted"]),
         "the zone is missing": ({"old_zone": "east"}, ["AvailabilityZoneSubstituted"]),
-        "the bank maps the type": ({"volume_type": "gold", "defaults": Mappings(volume_type={"gold": "ssd"})}, []),
+        "the bank maps the type": ({"old_type": "gold", "defaults": Mappings(volume_type={"gold": "ssd"})}, []),
         "the option wins": ({"defaults": Mappings(volume_type={"ssd": "typo"}), "map_type": [("ssd", "hdd")]}, []),
         "the quota is used up": ({"volumes": 0}, ["QuotaTooSmall"]),
         "a standby may have the volume": ({"volumes": 0, "may_use_standbys": True}, []),
@@ -45,7 +45,9 @@ def test_warnings(given, reasons):
     assert warnings_of(**given) == reasons
 
 
-@pytest.mark.parametrize("options", [{"type": "typo"}, {"zone": "typo"}, {"map_type": [("ssd", "typo")]}])
+@pytest.mark.parametrize(
+    "options", [{"volume_type": "typo"}, {"availability_zone": "typo"}, {"map_type": [("ssd", "typo")]}]
+)
 def test_an_unknown_type_or_zone_is_refused(options):
     with pytest.raises(InvalidSpec, match="typo"):
         warnings_of(**options)
