@@ -106,8 +106,6 @@ def findings(root, kept_names):
     found = {path: list(retired_in_prose(path.read_text())) for path in pages if path.name != GENERATED_PAGE}
     for path in package.rglob("*.py"):
         module = path.relative_to(package)
-        if any(part.startswith("compat") for part in module.parts):
-            continue
         tree = ast.parse(source := path.read_text())
         names = list(retired_in_names(tree))
         unused -= {f"{module} {name}" for _, name, _ in names}

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.controllers.runs.queueing import is_in_set
 from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
 from cinderbank.facts import FreeQuota
@@ -21,7 +20,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.work_queue import RunQueue, WorkQueue, reconcile
-from cinderbank.lineage import OBJECT_TAG, SET_LEADER_TAG, SET_SIZE_TAG
+from cinderbank.lineage import CONSISTENT_TAG, OBJECT_TAG, SET_LEADER_TAG, SET_SIZE_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.policy.volume_selection import RUN_LABEL
 from tests.crash.simulation import every
 from tests.fakes.cinder import FakeCinder

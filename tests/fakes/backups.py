@@ -12,7 +12,7 @@ from blake3 import blake3
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.writer import BackupWriter, encode_chunk
+from cinderbank.bank.data.writer import BackupWriter, EncodedChunk, StoredChunk, encode_chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry, allocation_map
@@ -33,6 +33,20 @@ READER = "99999999-2222-4333-8444-555555555555"
 IMAGE = ImageId("33333333-2222-4333-8444-555555555555")
 CHUNK = 4096
 NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
+
+
+def put_chunk(writer: BackupWriter, encoded: EncodedChunk) -> int:
+    """Store a chunk and add its index entry. Return the bytes stored."""
+    writer.add(writer.store_chunk(encoded))
+    return encoded.stored_bytes
+
+
+def reuse_chunk(writer: BackupWriter, known: StoredChunk, allocation: int) -> bool:
+    """Add an index entry for a stored chunk. Return False if the manifest cannot list another session."""
+    if not writer.makes_room(known):
+        return False
+    writer.add(replace(known, entry=replace(known.entry, allocation=allocation)))
+    return True
 
 
 def content_hash_of(content: bytes, chunk_bytes: int = CHUNK) -> str:
@@ -100,7 +114,7 @@ def write_chunks(
         allocation = allocation_map(plain.ljust(CHUNK, b"\0"))
         if allocation:
             key = writer.chunk_key(index)
-            stored += writer.put_chunk(encode_chunk(envelope, index, plain, allocation, key))
+            stored += put_chunk(writer, encode_chunk(envelope, index, plain, allocation, key))
         else:
             writer.put_holes(index)
             zero += len(plain)

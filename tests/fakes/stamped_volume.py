@@ -49,7 +49,7 @@ class StampedVolume(Volume):
         about = replace(describe(self.content, 0, backup_id), snapshot_at=self.snapshot_at)
         snapshot = image or f"snapshot-{number}", None, None
         meter, limits = ProgressMeter(size, lambda _: None), TransferLimits(1, self.in_flight, self.journal_entries)
-        running = BackupAttempt(bank, about, snapshot, attempt, intent, geometry, keys, meter, limits, None)
+        running = BackupAttempt(bank, about, snapshot, attempt, intent, geometry, keys, meter, limits)
         self.reads = []
 
         def read(index):

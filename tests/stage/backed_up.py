@@ -14,7 +14,7 @@ from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store.interface import map_parallel
-from tests.fakes.backups import VOLUME, describe
+from tests.fakes.backups import VOLUME, describe, put_chunk
 
 
 def back_up_image(bank, image, **about):
@@ -49,7 +49,9 @@ def back_up_image(bank, image, **about):
         def store(index):
             plain = os.pread(file.fileno(), geometry.chunk_length(index), index * geometry.chunk_bytes)
             if allocation := allocation_map(plain.ljust(geometry.chunk_bytes, b"\0")):
-                return writer.put_chunk(encode_chunk(Envelope(keys), index, plain, allocation, writer.chunk_key(index)))
+                return put_chunk(
+                    writer, encode_chunk(Envelope(keys), index, plain, allocation, writer.chunk_key(index))
+                )
             writer.put_holes(index)
             return 0
 

@@ -131,4 +131,4 @@ def test_only_the_transport_packages_name_a_transport() -> None:
     modules = {str(path.relative_to(ROOT / "operator/cinderbank")): path for path in SOURCES}
     found = [name for name, path in modules.items() if re.search(f"{by_name}|{by_type}", path.read_text())]
     # ports/jobs.py tells the job runner which device to attach.
-    assert [name for name in found if not re.search("transport/|compat", name)] == ["ports/jobs.py", "runs/state.py"]
+    assert [name for name in found if "transport/" not in name] == ["ports/jobs.py", "runs/state.py"]

@@ -36,8 +36,6 @@ from cinderbank.model import (
 )
 from cinderbank.restore.standby_state import StandbyMode
 
-__all__ = ["VolumeStandbySpec", "VolumeStandbyStatus"]
-
 MAX_STANDBY_VOLUMES = 256
 _IMMUTABLE_HINT = "create another VolumeStandby instead"
 _Names = Annotated[tuple[SourceName, ...], Field(max_length=MAX_STANDBY_VOLUMES)]

@@ -6,10 +6,10 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cinderbank import lineage
-from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupLoss, BankFacts, Condition
+from cinderbank.lineage import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.runs.pvc.interface import PvcVolume, is_object_name, pvc_from_tags
 from cinderbank.runs.retry import with_outcome

@@ -12,8 +12,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
 
-from cinderbank import lineage
-from cinderbank.facts import FreeQuota
+from cinderbank.lineage import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 
 MAX_SET_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
@@ -21,10 +20,6 @@ MAX_HOOKS = 8
 MAX_PODS_PER_HOOK = 16
 MEMBER_TIMEOUT = timedelta(minutes=2)
 """How long a set waits for a member that does not exist, that cannot begin, or that is in back-off."""
-
-SET_TAG = lineage.SET_TAG
-TOGETHER_TAG = lineage.TOGETHER_TAG
-CONSISTENT_TAG = lineage.CONSISTENT_TAG
 
 YIELDING = "quota-yield"
 """An intent of a leader that thaws in order to queue again; see set_yield.py."""
@@ -173,10 +168,6 @@ class SetFacts:
 
     members: Sequence[SetMember]
     """Sorted by name."""
-    ahead: Sequence[SetMember] = ()
-    quota: FreeQuota | None = None
-    at_once: int = 1
-    """`ahead`, `quota` and `at_once` remain only for compatibility. The rules use `RunObserved.shortage`."""
     run_is_snapshotting: bool = False
     is_quota_wanted: bool = False
     """True if another team waits for quota that the set holds."""
@@ -190,13 +181,6 @@ class Sets(Protocol):
 
     def run_is_snapshotting(self) -> bool:
         """Return True if another set of the same run of a policy is about to take snapshots."""
-
-    @property
-    def at_once(self) -> int:
-        """Deprecated: how many backups have a temporary volume at the same time. `Reservations` decides that."""
-
-    def ahead(self) -> Sequence[SetMember]:
-        """Deprecated: the unfinished backups that are older, or whose set has begun. `Reservations` orders them."""
 
 
 @dataclass(frozen=True, slots=True)

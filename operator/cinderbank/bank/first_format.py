@@ -73,8 +73,8 @@ class SingleCopies:
 def has_legacy_tombstone(store: ObjectStore, known: BankInventory, session: SessionRef) -> bool:
     """Return True when version 0.1.0 wrote the tombstone of this session. Sends a GET only if one was listed."""
     with suppress(DataCorrupt):
-        tomb = state.read_tombstone(store, *session) if session in known.tombs else None
-        return tomb is not None and tomb.cause is None
+        tombstone = state.read_tombstone(store, *session) if session in known.tombs else None
+        return tombstone is not None and tombstone.cause is None
     return False
 
 
@@ -92,7 +92,7 @@ def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
 def take_over_proofs(store: ObjectStore, known: BankInventory, now: datetime) -> Iterator[str]:
     """Write a damage report for each proof that a drill got other bytes than its backup has. Yields the proofs that may
     then be deleted: these, and those of deleted backups. Sends one LIST for each site. Idempotent."""
-    seals = {key.session: key for key in known.seals}
+    committed = {key.session: key for key in known.seals}
     for site in state.list_sites(store):
         for row in store.list_keys(layout.folder(site, "proofs")):
             if (proof := layout.parse_proof(row.key)) is None:
@@ -100,9 +100,9 @@ def take_over_proofs(store: ObjectStore, known: BankInventory, now: datetime) ->
             backup = SessionRef(*proof[:2])
             if backup in known.tombs:
                 yield row.key
-            elif proof[2] == "different" and backup in seals:
+            elif proof[2] == "different" and backup in committed:
                 try:
-                    damage_reports.report_drill(store, site, str(uuid5(NAMESPACE_URL, row.key)), seals[backup], now)
+                    damage_reports.report_drill(store, site, str(uuid5(NAMESPACE_URL, row.key)), committed[backup], now)
                 except (Forbidden, StoreFull) as error:
                     log.warning("%s cannot be converted to a damage report: %s", row.key, error.message)
                     continue

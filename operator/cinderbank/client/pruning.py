@@ -9,13 +9,13 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
-from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, MAX_LEAD_OVER_COMMIT, begun_at
 from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
 from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.servers import ServerSet, matching_sets, members_of
 from cinderbank.facts import BackupSelector, VolumeId
+from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.policy.retention import (
     MIN_DELETES_PER_RUN,
     RetentionReason,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -32,14 +32,10 @@ class _IndexedSet:
     project: str
     """Namespace and credentials."""
     run: tuple[str, str] | None
-    order: tuple[str, str]
     members: dict[Key, SetMember] = field(default_factory=dict)
 
     def any_in(self, *stages: SetStage | None) -> bool:
         return any(each.stage in stages and each.is_active for each in self.members.values())
-
-    def has_begun(self) -> bool:
-        return any(each.leader for each in self.members.values()) and not self.any_in(SetStage.WAITING_FOR_QUOTA)
 
 
 class SetIndex:
@@ -64,7 +60,7 @@ class SetIndex:
             if key in self._entries and version < self._entries[key][1]:
                 return
             self._entries[key] = (project, name), version
-            new = _IndexedSet(project, run, (metadata.get("creationTimestamp", ""), name))
+            new = _IndexedSet(project, run)
             ours = self._sets.setdefault((project, name), new)
             before, ours.members[key] = ours.members.get(key), member
             if member != before:
@@ -96,15 +92,6 @@ class SetIndex:
         with self._lock:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
 
-    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[SetMember]:
-        """Return the unfinished backups that are older or have begun. Kept for compatibility; see `Reservations`."""
-        with self._lock:
-            ours = self._set_of(key)
-            others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
-            earlier = (each for each in others if each.order < ours.order or each.has_begun())
-            single = [SetMember(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._entries]
-            return single + [member for each in earlier for member in each.members.values() if not member.is_finished]
-
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
             ours = self._set_of(key)
@@ -125,11 +112,6 @@ class SetView:
 
     index: SetIndex
     key: Key
-    at_once: int = 1
-    queued: Callable[[], Mapping[Key, int]] = dict
-
-    def ahead(self) -> Sequence[SetMember]:
-        return self.index.ahead(self.key, self.queued())
 
     def members(self) -> Sequence[SetMember]:
         return self.index.members(self.key)

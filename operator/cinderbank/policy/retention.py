@@ -143,17 +143,15 @@ def evaluate_retention(
     children: Iterable[Child],
     zone: ZoneInfo,
     deleted_in_run: int = 0,
-    needed: Mapping[str, RetentionReason] | Collection[str] = (),
+    needed: Mapping[str, RetentionReason] | None = None,
     lines: Lineages | None = None,
 ) -> tuple[RetentionVerdict, ...]:
     """Decide about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began. `needed` is the result of `backups_in_kept_groups`, or the names of the backups that servers need.
-    `lines` are the lineages of the volumes.
+    last run began. `needed` is the result of `backups_in_kept_groups`. `lines` are the lineages of the volumes.
     """
-    if not isinstance(needed, Mapping):
-        needed = dict.fromkeys(needed, RetentionReason.WHOLE_SERVER)
+    needed = needed or {}
     lines = lines or {}
     by_lineage: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:

@@ -18,7 +18,7 @@ from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UploadSlots
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.interface import JobTransport
 from cinderbank.transfer.transport.registry import open_transport
@@ -32,7 +32,6 @@ def run_backup(
     geometry: Geometry | None = None,
     *,
     limits: TransferLimits | None = None,
-    uploads: UploadSlots | None = None,
     key_manager: KeyManager | None = None,
 ) -> str:
     """Copy the image or the device into the bank and return the content hash. The intent must exist already.
@@ -40,9 +39,9 @@ def run_backup(
     Each attempt reads the whole volume (with Ceph, it may skip unchanged chunks), and sends only chunks that neither
     the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. Nothing is stored
     before status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager`
-    returns the key of an encrypted volume. `uploads` is for a store that has no request limiter. Raises DataCorrupt
-    (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects of another
-    site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
+    returns the key of an encrypted volume. Raises DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others),
+    SourceGone (SessionBroken), Forbidden (objects of another site), Unsupported (an unsupported kind of image), and
+    what bank and Glance raise.
     """
     with run_in_background(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as intent_future:
         bank.open()
@@ -68,9 +67,7 @@ def run_backup(
         geometry: Geometry,
         default: TransferLimits | None,
     ) -> BackupAttempt:
-        return BackupAttempt(
-            bank, backup, source, transfer.attempt, intent, geometry, keys, meter, limits or default, uploads
-        )
+        return BackupAttempt(bank, backup, source, transfer.attempt, intent, geometry, keys, meter, limits or default)
 
     manifest = transport.back_up(_initial_description(transfer), geometry, keys, begin)
     # Deleted only now: an attempt that finds the manifest needs no journal any more.

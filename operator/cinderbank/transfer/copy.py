@@ -31,7 +31,7 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import ENCRYPTION_TAG, VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.image_reader import Holes
-from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, UploadSlots, limits_for
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 
 _ENCODING_BYTES = 8 << 20
@@ -46,7 +46,6 @@ def run_copy(
     meter: ProgressMeter,
     *,
     limits: TransferLimits | None = None,
-    uploads: UploadSlots | None = None,
 ) -> Manifest:
     """Write and commit the copy, and return its manifest. An existing copy is compared and checked for lost chunks.
 
@@ -66,7 +65,7 @@ def run_copy(
         keys = target.writing_keys()
         if keys is None:
             require_plain_allowed(reader.manifest, target, allow_plain=transfer.allow_plain)
-        copy = _CopyAttempt(transfer, source.open().bank_id, target, reader, keys, meter, limits, uploads)
+        copy = _CopyAttempt(transfer, source.open().bank_id, target, reader, keys, meter, limits)
         with send_copy_heartbeats(source, target, transfer, reader_uid):
             return copy.run()
 
@@ -80,7 +79,6 @@ class _CopyAttempt:
     _keys: BackupKeys | None
     _meter: ProgressMeter
     _limits: TransferLimits | None
-    _uploads: UploadSlots | None
 
     @property
     def _original(self) -> Manifest:
@@ -172,7 +170,6 @@ class _CopyAttempt:
             self._keys,
             self._meter,
             self._limits or _copy_limits(geometry.chunk_bytes),
-            self._uploads,
             self._reader,
         )
         attempt.store(self._source_chunks())

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import logging
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC
 from functools import partial
@@ -39,10 +38,9 @@ from cinderbank.bank.format.records import SessionIntent
 from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.object_lock.locks import AttemptLocks
-from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Body, Buffer, with_short_retries
-from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, limiters_of
+from cinderbank.bank.store.parallel import ChunkPool, limiters_of
 from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory, scale_to_budget
 from cinderbank.lineage import MOVED_TO_TAG
 from cinderbank.ports.bank import BackupDescription
@@ -124,7 +122,6 @@ class Pipeline:
     _writer: BackupWriter
     _progress: OnProgress
     _limits: TransferLimits
-    _uploads: UploadSlots | None
     _known: FindStoredChunks = lambda index: ()
     _source: BackupReader | None = None
     """The reader of the original backup, if this is a copy."""
@@ -267,9 +264,6 @@ class Pipeline:
         with self._disk_slots if self._source is None else nullcontext():
             return PlainChunk(chunk.index, chunk.read())
 
-    def _upload_slot(self) -> AbstractContextManager[object]:
-        return nullcontext() if self._uploads is None else self._uploads.slot()
-
     @contextmanager
     def _compute_slot(self) -> Iterator[Envelope]:
         envelope = self._envelopes.get()
@@ -316,23 +310,21 @@ class Pipeline:
         return partial(self._upload, encoded, len(chunk.plain), group, row)
 
     def _upload(self, encoded: EncodedChunk, length: int, group: PackWriter | None, row: BlockHashes | None) -> None:
-        with self._upload_slot():
-            if self._failure is not None:
-                return
-            stored = self._writer.store_chunk(encoded)
-            if group:
-                group.add_with_row(stored, row)
-            else:
-                self._writer.add(stored)
-            self._add_progress(length, stored=encoded.stored_bytes)
+        if self._failure is not None:
+            return
+        stored = self._writer.store_chunk(encoded)
+        if group:
+            group.add_with_row(stored, row)
+        else:
+            self._writer.add(stored)
+        self._add_progress(length, stored=encoded.stored_bytes)
 
     def _add_patch(self, group: PackWriter, patched: PendingPatch, earlier: Sequence[StoredChunk], length: int) -> None:
         group.add_patch(patched, earlier)
         self._add_progress(length, reused=max(0, length - patched.patch.plain_bytes))
 
     def _put(self, number: int, body: Body) -> StoredObject:
-        with self._upload_slot():
-            stored = self._writer.put_object(number, body)
+        stored = self._writer.put_object(number, body)
         self._add_progress(0, stored=stored.stored_bytes)
         return stored
 
@@ -366,30 +358,6 @@ class Pipeline:
         self._progress(length, stored, zero, reused)
 
 
-SLOW_DOWN_WINDOW_SECONDS = 0.5
-"""For `UploadSlots`, SlowDown responses within this time count once."""
-
-
-class UploadSlots(RequestLimiter):
-    """A request limiter for uploads only, for a store that has none. Connect `slow_down` to that store."""
-
-    def __init__(self, most: int = MAX_CHUNKS_IN_FLIGHT, clock: Callable[[], float] = time.monotonic) -> None:
-        super().__init__(most, clock=clock)
-
-    @property
-    def limit(self) -> int:
-        return self.pace.allowed
-
-    def slot(self) -> AbstractContextManager[object]:
-        return self.request()
-
-    def slow_down(self) -> None:
-        """Halve the limit, because the store returned SlowDown (503) or 429."""
-        with self._changed:
-            now = self.clock()
-            self.pace = concurrency.record_slow_down(self.pace, now, now - SLOW_DOWN_WINDOW_SECONDS, self.limit)
-
-
 class BackupAttempt:
     """One attempt to write a backup. Chunks that an earlier attempt or the pinned base has stored are not stored again."""
 
@@ -404,7 +372,6 @@ class BackupAttempt:
         keys: BackupKeys | None,
         meter: ProgressMeter,
         limits: TransferLimits | None,
-        uploads: UploadSlots | None,
         original: BackupReader | None = None,
     ) -> None:
         """`about` is the description as far as it is known before the transfer. `image` is what is read: its id, and
@@ -438,9 +405,7 @@ class BackupAttempt:
         self._base_chunks = iter(()) if self.base is None else self.base.lent(self._read_back)
         self._next_base_index = 0
         """The number of the next chunk that `_base_chunks` yields."""
-        self._pipeline = Pipeline(
-            self._writer, meter.add, limits, uploads, self._find_stored_chunks, original, self._read_back
-        )
+        self._pipeline = Pipeline(self._writer, meter.add, limits, self._find_stored_chunks, original, self._read_back)
         self._store, self.bank, self.meter = store, bank, meter
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 

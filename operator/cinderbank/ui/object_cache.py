@@ -28,7 +28,6 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_backup import PvcSource
-from cinderbank.backup.sets import CONSISTENT_TAG
 from cinderbank.bank.catalog.selector import Point, trim_point
 from cinderbank.client.advice import find_problems
 from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
@@ -39,6 +38,7 @@ from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import child_of
+from cinderbank.lineage import CONSISTENT_TAG
 from cinderbank.policy.volume_selection import POLICY_LABEL
 from cinderbank.ui.retained_cache import RetainedCache
 

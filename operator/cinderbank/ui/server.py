@@ -39,7 +39,6 @@ FILES = {
     },
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }
-FILES |= {"/nights.js": FILES["/backup_history.js"], "/deeds.js": FILES["/mutations.js"]}  # routes of version 0.3.0
 HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
     " connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"

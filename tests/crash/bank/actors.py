@@ -27,7 +27,7 @@ from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.facts import BackupId
 from tests.crash.bank.patched import BLOCK, after_nights, store_with_patches
 from tests.crash.bank.scheduler import SteppedStore
-from tests.fakes.backups import CHUNK, VOLUME, bank_on, describe
+from tests.fakes.backups import CHUNK, VOLUME, bank_on, describe, put_chunk, reuse_chunk
 from tests.fakes.object_store import MemoryStore
 
 SITES = ("site-a", "site-b")
@@ -175,9 +175,9 @@ def _store_whole(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[S
         same = [o for o in offers if o.entry.hash == envelope.digest(plain)]
         if not allocation:
             writer.put_holes(index)
-        elif not same or not writer.reuse(same[0], allocation):
+        elif not same or not reuse_chunk(writer, same[0], allocation):
             key = writer.chunk_key(index)
-            writer.put_chunk(encode_chunk(envelope, index, plain, allocation, key))
+            put_chunk(writer, encode_chunk(envelope, index, plain, allocation, key))
 
 
 def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.CommitKey) -> None:

@@ -24,7 +24,7 @@ from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.bank.verify.store_check import register_writer
 from cinderbank.facts import BackupId, VolumeId
 from tests.crash.bank.patched import BLOCK, store_with_patches
-from tests.fakes.backups import CHUNK, describe
+from tests.fakes.backups import CHUNK, describe, put_chunk, reuse_chunk
 from tests.fakes.object_store import MemoryStore
 
 PARIS, ROME = "paris", "rome"
@@ -101,9 +101,9 @@ class WholeBank:
                 writer.put_holes(index)
             elif offer is None or offer.entry.hash != envelope.digest(plain):
                 key = writer.chunk_key(index)
-                writer.put_chunk(encode_chunk(envelope, index, plain, allocation, key))
+                put_chunk(writer, encode_chunk(envelope, index, plain, allocation, key))
             else:
-                assert writer.reuse(offer, allocation)
+                assert reuse_chunk(writer, offer, allocation)
         about = replace(describe(content, backup_id=backup_id), site=site, volume_id=volume_id)
         writer.finish(about, bank.open().bank_id, 0, SourceHash(), None, intent.intent_id)
         if ends == "sealed":

@@ -41,6 +41,7 @@ from tests.fakes.backups import (
     backup_transfer,
     bank_on,
     describe,
+    put_chunk,
     sample,
 )
 from tests.fakes.copies import Pair, chunk_gets, chunk_puts, read_all
@@ -475,7 +476,7 @@ def test_the_map_of_a_hostile_index_is_not_believed() -> None:
     writer = BackupWriter(banks.source, SessionRef(SITE, BACKUP), VOLUME, 1, Geometry(len(content), CHUNK))
     for index in (0, 1):
         plain, key = content[index * CHUNK : (index + 1) * CHUNK], writer.chunk_key(index)
-        writer.put_chunk(encode_chunk(Envelope(), index, plain, 1, key))
+        put_chunk(writer, encode_chunk(Envelope(), index, plain, 1, key))
     writer.finish(describe(content), bank.open().bank_id, 0, SourceHash())
     bank.seal(SITE, BACKUP, VOLUME)
     with pytest.raises(DataCorrupt, match="zeros"):

@@ -17,13 +17,14 @@ import pytest
 from cinderbank.bank.data.writer import BackupWriter
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import Retries, S3Store
 from cinderbank.transfer.image_reader import DataExtent, split_into_chunks
-from cinderbank.transfer.pipeline import Pipeline, TransferLimits, UploadSlots
+from cinderbank.transfer.pipeline import Pipeline, TransferLimits
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, backup_transfer, sample
 from tests.fakes.http_server import LoopbackServer
 
@@ -119,12 +120,12 @@ def storm() -> Iterator[Storm]:
 def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm, most: int) -> None:
     pauses: list[float] = []
     retries = Retries(sleep=pauses.append)
-    uploads = UploadSlots(most)
-    at_first = uploads.limit
-    store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, uploads.slow_down)
+    limiter = RequestLimiter(most)
+    at_first = limiter.pace.allowed
+    store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, line=limiter)
     content = sample("r" * 200)
     writer = BackupWriter(store, SessionRef(SITE, BACKUP), VOLUME, 1, Geometry(len(content), CHUNK))
-    pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, most), uploads)
+    pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, most))
     read = 0
 
     def extents() -> Iterator[DataExtent]:
@@ -143,7 +144,7 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
     assert len(pauses) <= at_first * (retries.tries - 1)
     assert min(pauses) >= retries.base_seconds
     assert read <= 2 * most + 2, "a bank that takes nothing stops the reader"
-    assert uploads.limit < most or most <= 2, "and it is asked for less"
+    assert limiter.pace.allowed < most or most <= 2, "and it is asked for less"
 
 
 @pytest.mark.usefixtures("preloaded")

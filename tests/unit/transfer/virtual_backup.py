@@ -31,7 +31,7 @@ from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.facts import ImageFacts, ImageId
 from cinderbank.transfer.image_reader import HashThread, ImageHash, raw_extents, split_into_chunks
 from cinderbank.transfer.image_writer import RawBody
-from cinderbank.transfer.pipeline import FindStoredChunks, Pipeline, UploadSlots, limits_for
+from cinderbank.transfer.pipeline import FindStoredChunks, Pipeline, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
 from tests.fakes.object_store import MemoryStore
@@ -98,7 +98,7 @@ def main() -> None:
     mib, kind = int(sys.argv[1]), sys.argv[2]
     how = sys.argv[3] if sys.argv[3:] else "discard"
     store = _s3() if how == "s3" else DiscardingStore()
-    limits, uploads = limits_for(4 * MIB), UploadSlots()
+    limits = limits_for(4 * MIB)
     source = blocks(mib, kind)
     if how == "slow-sink":
         store.seconds_per_put = 0.05
@@ -112,7 +112,7 @@ def main() -> None:
         ImageFacts(ImageId("x"), "x", "active", hash_algo="sha512", hash_value=None if how == "unhashed" else "x")
     )
     known = lent(mib) if how == "incremental" else (lambda index: ())
-    pipeline = Pipeline(writer, meter.add, limits, uploads, known)
+    pipeline = Pipeline(writer, meter.add, limits, known)
     idle = peak_rss_mib()
     wall, cpu = time.perf_counter(), time.process_time()
     with HashThread(hashes) as hasher:

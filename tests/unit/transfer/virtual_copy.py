@@ -21,7 +21,7 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
-from tests.fakes.backups import BACKUP, SITE, VOLUME, bank_on, describe
+from tests.fakes.backups import BACKUP, SITE, VOLUME, bank_on, describe, put_chunk
 from tests.unit.transfer.virtual_backup import MIB, DiscardingStore, blocks, peak_rss_mib
 
 ALL_DATA = (1 << 64) - 1
@@ -37,7 +37,7 @@ def main() -> None:
     envelope, chunk = Envelope(), b"".join(blocks(4, "pattern"))
     for index in range(mib // 4):
         key = writer.chunk_key(index)
-        writer.put_chunk(encode_chunk(envelope, index, chunk, ALL_DATA, key))
+        put_chunk(writer, encode_chunk(envelope, index, chunk, ALL_DATA, key))
     about = replace(describe(b"x"), size_bytes=mib * MIB)
     writer.finish(about, bank.open().bank_id, 0, SourceHash())
     bank.seal(SITE, BACKUP, VOLUME)

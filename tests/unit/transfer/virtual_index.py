@@ -18,7 +18,7 @@ from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef, intent
 from cinderbank.bank.metadata.damage_reports import Damage
-from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
+from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe, reuse_chunk
 from tests.fakes.object_store import MemoryStore
 from tests.unit.transfer.virtual_backup import peak_rss_mib
 
@@ -36,7 +36,7 @@ def main() -> None:
             writer.put_holes(index)
         else:
             # One hash for all: the stored parts compress, so that what grows is not the fake's.
-            writer.reuse(StoredChunk(other, Entry(index, bytes(31) + b"1", 1, 9, 0, 1)), 1)
+            reuse_chunk(writer, StoredChunk(other, Entry(index, bytes(31) + b"1", 1, 9, 0, 1)), 1)
     about = replace(describe(b""), size_bytes=size)
     manifest = writer.finish(about, "bank", 0, SourceHash())
     entries = sum(1 for _ in BackupReader(store, SITE, manifest).entries())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.backup.sets import CONSISTENT_TAG
+from cinderbank.lineage import CONSISTENT_TAG
 from tests.stage.namespace import Object
 from tests.ui.samples import MAIN, NOW, backup, bank, check, condition, drill, made, point, running
 from tests.unit.ui.test_lists import lists

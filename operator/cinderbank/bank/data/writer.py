@@ -109,7 +109,7 @@ def encode_chunk(
 class BackupWriter:
     """Writes one attempt at one backup. Its memory holds incomplete index parts and no chunks.
 
-    Each chunk number must be passed exactly once, to one of put_chunk, put_holes, reuse and add. `_noted` is called
+    Each chunk number must be passed exactly once, to `put_holes` or `add`. `_noted` is called
     after a chunk was stored, in no particular order, from the thread that stored it.
     """
 
@@ -143,11 +143,6 @@ class BackupWriter:
     def chunk_key(self, index: int) -> str:
         return layout.chunk(*self.session, self._attempt, index)
 
-    def put_chunk(self, encoded: EncodedChunk) -> int:
-        """Store a chunk and add its index entry; returns the bytes stored."""
-        self.add(self.store_chunk(encoded))
-        return encoded.stored_bytes
-
     def store_chunk(self, encoded: EncodedChunk) -> StoredChunk:
         """Store a chunk without adding it to the index."""
         stored = self.put_object(encoded.index, encoded.body)
@@ -173,14 +168,6 @@ class BackupWriter:
                 complete = self._builder.add_holes(first, min(rest_of_part, end - first))
             self._store_index_part(complete)
             first += rest_of_part
-
-    def reuse(self, known: StoredChunk, allocation: int) -> bool:
-        """Add an index entry for a stored chunk; the caller has compared its hash and ensured that it is not deleted.
-        Return False, and add nothing, if the manifest cannot list another session."""
-        if not self.makes_room(known):
-            return False
-        self.add(replace(known, entry=replace(known.entry, allocation=allocation)))
-        return True
 
     def makes_room(self, known: StoredChunk) -> bool:
         """Add the sessions that this chunk needs to the manifest. Returns False, and adds none, if they do not fit."""
@@ -355,7 +342,6 @@ def existing_manifest(
 JOURNAL_NAME = "cinderbank-journal"
 JOURNAL_HEADER_BYTES = 4096
 JOURNAL_ENTRIES = 1024
-JOURNAL_BYTES = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * ENTRY_BYTES
 JOURNAL_SECONDS = 60.0
 MAX_OPEN_JOURNAL_OBJECTS = 32
 """The maximum number of journal objects (68 KiB each) that are used for the same chunk; attempts can overlap."""

@@ -17,7 +17,7 @@ from itertools import groupby, islice
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import ENCRYPTION_NONE, HEADER_BYTES, EnvelopeKeys, Header
-from cinderbank.bank.format.index import GROUP_CHUNKS, Entry
+from cinderbank.bank.format.index import GROUP_CHUNKS
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
@@ -102,10 +102,6 @@ class ChunkListing:
         except redundancy.DAMAGE_ERRORS as error:
             return ChunkAccess(error)
         return ChunkAccess(expires=found.expires)
-
-    def may_lend(self, ref: AttemptRef, entry: Entry, keys: EnvelopeKeys | None) -> bool:
-        """Return True if a new backup may reuse the chunk object that `entry` names; see `may_lend_object`."""
-        return self.may_lend_object(ref, entry.index, entry.stored_bytes, keys)
 
     def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""

@@ -11,7 +11,6 @@ from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, raw_json
 from cinderbank.backup.server_metadata import ServerDescription
-from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED, Point, group_by_volume, has_tags, is_in_time
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.cluster import Cluster, title
@@ -19,6 +18,7 @@ from cinderbank.facts import BackupId, BackupSelector, PointKey, RunWarning, Vol
 from cinderbank.kube.catalog_points import read_recovery_point
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.kube.standby_backups import recovery_points
+from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.runs.state import Phase
 
 

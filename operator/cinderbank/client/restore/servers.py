@@ -9,7 +9,6 @@ from datetime import datetime, timedelta
 
 from cinderbank.api.recovery_point import sanitize_text
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
-from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog import divergence, name_resolution, selector
 from cinderbank.bank.catalog.membership import ExpectedVolumes, is_complete
 from cinderbank.bank.catalog.selector import Point
@@ -18,11 +17,13 @@ from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.lineage import (
+    CONSISTENT_TAG,
     RESTORED_FROM,
     SERVER_BOOT_TAG,
     SERVER_DEVICE_TAG,
     SERVER_ID_TAG,
     SERVER_NAME_TAG,
+    TOGETHER_TAG,
     origin_volume_id,
     owner_tag,
     root_disk_id,

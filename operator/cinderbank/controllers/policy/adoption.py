@@ -14,7 +14,7 @@ from cinderbank.api.view import BackupBank
 from cinderbank.api.volume_backup import BackupSet
 from cinderbank.api.volume_backup_policy import MAX_GONE_VOLUMES
 from cinderbank.backup.server_metadata import ServerDescription
-from cinderbank.backup.sets import MAX_SET_MEMBERS, SET_TAG
+from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
 from cinderbank.controllers.context.clients import Context
@@ -26,7 +26,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, VolumeFacts, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
-from cinderbank.lineage import NOT_OWNER
+from cinderbank.lineage import NOT_OWNER, SET_TAG
 from cinderbank.policy.adoption import (
     OrphanedBackups,
     PolicyIdentity,

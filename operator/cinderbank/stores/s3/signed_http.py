@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
-from typing import Annotated, Any, cast
+from typing import Any, cast
 from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
 
@@ -25,7 +25,6 @@ import urllib3
 from minio.credentials.credentials import Credentials
 from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
-from pydantic import Field
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
 from cinderbank.address_filter import install_address_filter
@@ -84,10 +83,8 @@ class S3Location:
     insecure_skip_tls_verify: bool = False
     writing: PutOptions = field(default=PutOptions(), repr=False)
     """Not in the repr, which identifies the location."""
-    listing_consistency: Annotated[ListingConsistency | None, Field(exclude_if=lambda it: it is None)] = field(
-        default=None, repr=False
-    )
-    """None to detect it. A job file then omits the field, which the jobs of earlier releases would refuse."""
+    listing_consistency: ListingConsistency | None = field(default=None, repr=False)
+    """None to detect it."""
 
     def check(self) -> None:
         """Raise InvalidSpec, which names the invalid field."""

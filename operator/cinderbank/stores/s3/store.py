@@ -105,7 +105,6 @@ class S3Store:
         location: S3Location,
         credentials: S3Credentials | WebIdentity,
         retries: Retries | None = None,
-        slow_down: Callable[[], None] = lambda: None,
         bandwidth: Bandwidth | None = None,
         listing_seconds: float = math.inf,
         line: RequestLimiter | None = None,
@@ -113,9 +112,9 @@ class S3Store:
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
-        `slow_down` is called for each response that demands fewer requests. `bandwidth` limits the transfer of
-        objects; listings and short responses are not counted. A listing that takes longer than `listing_seconds` raises
-        OutOfTime, because a faulty store can list without an end. `line` is the request limiter for all requests.
+        `bandwidth` limits the transfer of objects; listings and short responses are not counted. A listing that takes
+        longer than `listing_seconds` raises OutOfTime, because a faulty store can list without an end. `line` is the
+        request limiter for all requests.
         With `renewal`, a request whose keys are refused is repeated if their source has other ones.
         """
         self._keys: KeyProvider = (
@@ -128,7 +127,6 @@ class S3Store:
         self._source = credentials.source
         self._root = f"{location.folder}/" if location.folder else ""
         self._retries = retries or Retries()
-        self._slow_down = slow_down
         self._bandwidth = bandwidth
         self._listing_seconds = listing_seconds
         self.line = line
@@ -581,7 +579,6 @@ class S3Store:
                         raise
                     if problem.refusal is SLOW_DOWN:
                         outcome.is_slow_down = True
-                        self._slow_down()
             self._http.learnt_region(problem.region)
             may_work = problem.try_again or self._http.region != region  # another thread may have learnt it first
             if may_work and attempt != self._retries.tries:

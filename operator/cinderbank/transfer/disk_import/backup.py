@@ -72,7 +72,7 @@ def _write_backup(backup: BackupDescription, disk: LocalDisk, bank: StoredBank, 
     geometry = geometry_for(Geometry(backup.size_bytes), has_patches=bank.has_patches)
     intent = state.read_intent(bank.store, backup.site, backup.backup_id)
     source, limits = (backup.volume_id, None, None), device_limits(geometry.chunk_bytes)
-    attempt = BackupAttempt(bank, backup, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
+    attempt = BackupAttempt(bank, backup, source, 1, intent, geometry, bank.writing_keys(), meter, limits)
     head = bytearray()
     attempt.store(split_into_chunks(capture_first_bytes(disk.extents, head), geometry))
     return attempt.finish(SourceHash(), None, None, detect_format(head))

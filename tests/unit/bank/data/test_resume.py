@@ -11,8 +11,15 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.data.writer import JOURNAL_BYTES, MAX_OPEN_JOURNAL_OBJECTS, Journal, JournalReader, SourceIdentity
-from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.data.writer import (
+    JOURNAL_ENTRIES,
+    JOURNAL_HEADER_BYTES,
+    MAX_OPEN_JOURNAL_OBJECTS,
+    Journal,
+    JournalReader,
+    SourceIdentity,
+)
+from cinderbank.bank.format.index import ENTRY_BYTES, Entry, Geometry
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unavailable
@@ -213,7 +220,7 @@ def test_no_journal_and_a_journal_that_is_too_large() -> None:
     volume = Volume(CONTENT)
     half(volume)
     keys = [key for key in volume.store.objects if "/journal/" in key]
-    volume.store.objects[keys[0]] = bytes(2 * JOURNAL_BYTES)
+    volume.store.objects[keys[0]] = bytes(2 * (JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * ENTRY_BYTES))
     for key in keys[1:]:
         del volume.store.objects[key]
     volume.store.objects[layout.journal_prefix(SITE, BACKUPS[0]) + "foreign"] = b"x"

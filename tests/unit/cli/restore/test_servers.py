@@ -11,7 +11,6 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
-from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.servers import ServerRestore
 from cinderbank.client.restore.dry_run import PlannedRestore
@@ -19,6 +18,7 @@ from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.servers import ServerMember, choose_server_set
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
+from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.ports.bank import UnreadableBackup
 from tests.fakes.clock import START
 
