@@ -1,6 +1,6 @@
 """Refuses retired words in the names and the prose of the source and the manual: `python -m tests.vocabulary`.
 
-Text in backticks and code blocks is exempt, so that prose can cite a released name or a stored key.
+Text in backticks and code blocks is exempt, so that prose can cite a name in the code or a stored key.
 """
 
 import ast

@@ -3,7 +3,7 @@
     PYTHONPATH=TREE/operator:TREE python earlier_release.py < pickle of (objects, keys, stories) > pickle of results
 
 Each story is a list of steps, (verb, backup id), on a copy of the objects. Its result is the outcome of each step, and the
-objects at the end.
+objects at the end. The imports are the paths that versions 0.1.0 to 0.6.0 have in common.
 """
 
 import hashlib
