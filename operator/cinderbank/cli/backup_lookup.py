@@ -13,9 +13,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.cli.bank_config.file import open_backup, open_bank
-from cinderbank.cli.bank_config.location import ClusterBank
+from cinderbank.cli.bank_config.location import BankOptions, ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, argument_type
-from cinderbank.cli.option_types import BankOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.streams import cleanup_on_termination
 from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of

@@ -9,10 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, Self
-
-if TYPE_CHECKING:
-    from cinderbank.cli.bank_config.location import BankPlace
+from typing import Self
 
 Pairs = Sequence[tuple[str, str]]
 """The values of an option that is repeated with NAME=VALUE."""
@@ -40,14 +37,6 @@ class ClusterOptions(CommandOptions):
 class BankNameOptions(ClusterOptions):
     bank: str | None = None
     """As the user typed it."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class BankOptions(ClusterOptions):
-    """The options of a command that opens the bank itself."""
-
-    bank: BankPlace
-    has_two_banks: ClassVar[bool] = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,10 +9,10 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 from cinderbank.cli import registry
-from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank, is_path_or_url
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, BankOptions, ClusterBank, is_path_or_url
 from cinderbank.cli.command import flatten_options
 from cinderbank.cli.help_cache import cached_help
-from cinderbank.cli.option_types import BankNameOptions, BankOptions, CloudOptions, ClusterOptions, CommandOptions
+from cinderbank.cli.option_types import BankNameOptions, CloudOptions, ClusterOptions, CommandOptions
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl|ceph) ([^`]+)`")

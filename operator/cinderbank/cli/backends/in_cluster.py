@@ -56,7 +56,7 @@ IDLE_TIMEOUT_SECONDS = 24 * 3600
 class OperatorBackend:
     """Implements `Backend`. It reads only what the command needs, because the user may have few permissions."""
 
-    is_local, listing_command = False, "cinderbank get points"
+    is_local = False
 
     def __init__(self, cluster: Cluster, arguments: BackendOptions) -> None:
         self.cluster, self._arguments = cluster, arguments

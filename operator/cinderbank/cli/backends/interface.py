@@ -53,9 +53,6 @@ class Backend(PlanningBackend, Protocol):
     def is_local(self) -> bool:
         """True if the command does the work itself."""
 
-    @property
-    def listing_command(self) -> str: ...
-
     def cloud(self) -> JobCloud: ...
 
     def project(self) -> ProjectVolumes:

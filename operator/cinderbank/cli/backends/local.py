@@ -76,7 +76,7 @@ class LocalBackend:
     """Implements `Backend`. It opens the cloud and the bank on first use, so invalid arguments create no bank."""
 
     is_local = True
-    bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank list"
+    bank_name, credentials, namespace = BANK, CREDENTIALS, ""
 
     def __init__(self, arguments: BackendOptions) -> None:
         """Raises InvalidSpec for an option that needs a cluster, and for Ceph files that cannot be used."""

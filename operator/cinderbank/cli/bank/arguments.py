@@ -12,8 +12,9 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, int_arg, text_arg
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.time_options import parse_moment
 from cinderbank.client.catalog.from_bank import find_volumes_named
 from cinderbank.client.times import TIME_EXAMPLES, format_local_and_utc

@@ -15,10 +15,10 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_bank_in, open_store
-from cinderbank.cli.bank_config.location import BankPlace, resolve_bank_place
+from cinderbank.cli.bank_config.location import BankOptions, BankPlace, resolve_bank_place
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions
+from cinderbank.cli.option_types import ConfirmOptions, OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec

@@ -29,9 +29,10 @@ from cinderbank.bank.store.resources import MAX_BUFFER_BYTES, max_chunks_in_memo
 from cinderbank.cli.backup_lookup import newest_backup
 from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, parse_volume_id
 from cinderbank.cli.bank_config.file import add_damage_advice, open_backup, open_bank_in, open_store
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options, text_arg
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output.destination import Destination, Sink
 from cinderbank.cli.output.formats import ProgressBar, json_text
 from cinderbank.cli.time_options import BUCKET_TIME

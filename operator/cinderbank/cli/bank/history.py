@@ -17,9 +17,10 @@ from cinderbank.bank.history.point_in_time import FirstVersionView, format_exact
 from cinderbank.bank.store.versions import as_versioned, require_versions
 from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_config.file import open_store
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.time_format import format_time

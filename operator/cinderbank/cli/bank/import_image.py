@@ -18,9 +18,10 @@ from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.backup_lookup import OBJECT_PREFIXES, PVC_PREFIXES
 from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owner
 from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions, Pairs
+from cinderbank.cli.option_types import ConfirmOptions, OutputOptions, Pairs
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress

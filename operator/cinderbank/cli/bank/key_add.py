@@ -10,9 +10,10 @@ from cinderbank.bank.metadata.keyring import add_kek, read_key_file
 from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.cli.bank.keys import keyring_or_new, print_key_result
 from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.bank_config.warnings import first_key_warning
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
-from cinderbank.cli.option_types import BankOptions, ConfirmOptions, OutputOptions
+from cinderbank.cli.option_types import ConfirmOptions, OutputOptions
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,9 +9,10 @@ from datetime import datetime
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.metadata.keyring import data_key_rows
 from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output.formats import print_json, print_table
 from cinderbank.cli.time_options import BUCKET_TIME
 

@@ -13,9 +13,10 @@ from cinderbank.bank.object_lock.locks import lock_entire_backup, require_enable
 from cinderbank.bank.store.versions import as_versioned
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, Forbidden
 

@@ -8,10 +8,9 @@ from dataclasses import dataclass
 
 from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.cli.bank_config.file import BankFile
-from cinderbank.cli.bank_config.location import ClusterBank
+from cinderbank.cli.bank_config.location import BankOptions, ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.option_types import BankOptions
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import Unsupported
 from cinderbank.stores.s3.bucket_policy import access_policy, lifecycle_configuration

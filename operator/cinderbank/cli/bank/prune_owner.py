@@ -10,8 +10,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
 from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces
-from cinderbank.cli.bank_config.location import ClusterBank
-from cinderbank.cli.option_types import BankOptions, CloudOptions
+from cinderbank.cli.bank_config.location import BankOptions, ClusterBank
+from cinderbank.cli.option_types import CloudOptions
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import PruneContext, projects_of, recent_without_owner
 from cinderbank.errors import CinderbankError, InvalidSpec

@@ -12,9 +12,10 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.cli.bank.arguments import BACKUP, SITE
 from cinderbank.cli.bank_config.file import open_backup, open_bank
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.facts import BackupId

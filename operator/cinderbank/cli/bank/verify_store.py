@@ -8,9 +8,10 @@ from typing import Any
 
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.bank_config.file import open_bank_in, open_store
+from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
-from cinderbank.cli.option_types import BankOptions, OutputOptions
+from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case
 from cinderbank.client.diagnostics.s3_permissions import exposure_findings, probe_exposure

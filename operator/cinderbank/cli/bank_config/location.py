@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import re
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from cinderbank.cli.option_types import ClusterOptions, first_given
 from cinderbank.errors import InvalidSpec
@@ -27,6 +28,14 @@ class ClusterBank(NamedTuple):
 
 BankPlace = Path | str | ClusterBank
 """A Path is a bank configuration file. A string is a URL or a directory, whose slashes a Path would drop."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BankOptions(ClusterOptions):
+    """The options of a command that opens the bank itself."""
+
+    bank: BankPlace
+    has_two_banks: ClassVar[bool] = False
 
 
 def is_path_or_url(given: str) -> bool:
