@@ -11,6 +11,8 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
+from cachetools import TTLCache
+
 log = logging.getLogger(__name__)
 
 K = TypeVar("K", bound=Hashable)
@@ -128,31 +130,22 @@ class TtlCache(Generic[K, V]):
 
 
 class RecentValues(Generic[K, V]):
-    """Holds the `size` values that were stored last, each for `max_age_seconds`. Thread-safe."""
+    """A `TTLCache` with the lock that it needs to be shared by threads."""
 
     def __init__(
         self, size: int, max_age_seconds: float = math.inf, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self._size = size
-        self._max_age_seconds = max_age_seconds
-        self._clock = clock
-        self._entries: OrderedDict[K, tuple[V, float]] = OrderedDict()
+        self._values: TTLCache[K, V] = TTLCache(size, max_age_seconds, clock)
         self._lock = threading.Lock()
 
     def put(self, key: K, value: V) -> None:
         with self._lock:
-            self._entries[key] = value, self._clock()
-            self._entries.move_to_end(key)
-            if len(self._entries) > self._size:
-                self._entries.popitem(last=False)
+            self._values[key] = value
 
     def find(self, key: K) -> V | None:
         with self._lock:
-            if key not in self._entries:
-                return None
-            value, stored_at = self._entries[key]
-        return value if self._clock() - stored_at <= self._max_age_seconds else None
+            return self._values.get(key)
 
     def discard(self, key: K) -> None:
         with self._lock:
-            self._entries.pop(key, None)
+            self._values.pop(key, None)

@@ -5,10 +5,8 @@ from __future__ import annotations
 
 import json
 import re
-import tomllib
 from collections.abc import Mapping
-from contextlib import suppress
-from importlib.metadata import PackageNotFoundError, version
+from importlib.metadata import version
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -158,18 +156,7 @@ class SettingsError(Exception):
 
 
 def installed_version() -> str:
-    """Return the version of the running code. In a source tree, read pyproject.toml: the metadata of an editable
-    installation is stale after `git pull`, and with PYTHONPATH it may belong to another installation."""
-    parent = Path(__file__).resolve().parents[1]
-    if parent.name == "operator":
-        with suppress(OSError, ValueError, KeyError):
-            project = tomllib.loads(parent.with_name("pyproject.toml").read_text("utf-8"))["project"]
-            if project["name"] == "cinderbank":
-                return str(project["version"])
-    try:
-        return version("cinderbank")
-    except PackageNotFoundError:  # the package's directory alone was copied
-        return "unreleased"
+    return version("cinderbank")
 
 
 def env_variable_name(field: str) -> str:

@@ -7,6 +7,7 @@ Reading is lenient: unknown fields are dropped, because an older operator may me
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -35,7 +36,7 @@ from pydantic_core.core_schema import CoreSchema, no_info_after_validator_functi
 
 from cinderbank import facts
 from cinderbank.durations import read_duration
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import BrokenInvariant, InvalidSpec
 
 T = TypeVar("T")
 
@@ -84,6 +85,15 @@ class ApiModel(BaseModel):
             path = ".".join([where, *map(str, fault["loc"])])
             value = "" if fault["type"] == "missing" else f" is {short_repr(fault['input'])}"
             raise InvalidSpec(f"{path}{value}: {fault['msg']}") from error
+
+    @classmethod
+    def values_of(cls, state: Any) -> dict[str, Any]:
+        """Return the fields of the dataclass `state` by name. Raise BrokenInvariant for one that this model would drop.
+        To rename a stored field, rename it in both, and give the model's field the stored name as its alias."""
+        values = {each.name: getattr(state, each.name) for each in dataclasses.fields(state)}
+        if unknown := values.keys() - cls.model_fields.keys():
+            raise BrokenInvariant(f"{cls.__name__} cannot store {', '.join(sorted(unknown))} of {type(state).__name__}")
+        return values
 
     def dump(self) -> dict[str, Any]:
         """Return the JSON that Kubernetes expects: camelCase names and no nulls."""

@@ -1,48 +1,63 @@
-"""Reads a text file as editors and Windows save it: with a byte order mark, as UTF-16, with any line ends."""
+"""Turns the files and Secrets of users into text: UTF-8, or UTF-16 with a byte order mark, with any line ends."""
 
 from __future__ import annotations
 
-import codecs
-import re
 from pathlib import Path
+from typing import Literal
+
+import webencodings
 
 from cinderbank.errors import InvalidSpec
 
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
+ENCODING_PROBLEM = "its encoding is neither UTF-8 nor UTF-16 with a byte order mark"
+MAX_PEM_BYTES = 4 << 20
 
 
-def decode_text(content: bytes, where: str) -> str:
+def _decode(content: bytes, errors: Literal["strict", "replace"]) -> str:
+    text: str = webencodings.decode(content, "utf-8", errors)[0]
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _encoding_error(where: str) -> InvalidSpec:
+    return InvalidSpec(f"{where}: {ENCODING_PROBLEM}; save it as UTF-8")
+
+
+def decode_text(content: bytes, where: str, errors: Literal["strict", "replace"] = "strict") -> str:
     """Decode a file, with LF as line ends. Raise InvalidSpec, which names `where` but shows none of the content."""
-    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if content.startswith(mark)), None)
-    if encoding is None and 0 in content[:2]:  # UTF-16 without a mark
-        encoding = "utf-16-be" if content[0] == 0 else "utf-16-le"
     try:
-        text = content.decode(encoding or "utf-8")
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise InvalidSpec(f"{where}: line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8") from None
-    return text.lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+        text = _decode(content, errors)
+    except UnicodeDecodeError:
+        raise _encoding_error(where) from None  # the cause holds the content
+    if "\0" in text:  # UTF-32, and UTF-16 without a mark, often decode without an error
+        raise _encoding_error(where)
+    return text
 
 
-def special_space_hint(text: str) -> str:
-    """Return an error message suffix that names the first tab or special space, which YAML rejects, or "" if none."""
-    found = re.search("[\t\xa0\u2000-\u200b\u202f\u3000]", text)
-    if found is None:
-        return ""
-    character = "a tab" if found[0] == "\t" else f"the special space U+{ord(found[0]):04X}"
-    line = text.count("\n", 0, found.start()) + 1
-    return f"; line {line} has {character}, where YAML needs ordinary spaces"
+def decode_pem(content: bytes, where: str) -> bytes:
+    """Return certificates as UTF-8, which OpenSSL needs. Raises as `decode_text`. The certificates themselves are ASCII,
+    so the comments between them may be in any code page."""
+    return decode_text(content, where, "replace").encode()
 
 
-def read_text(path: Path, most_bytes: int) -> str:
-    """Read and decode a text file. Raise InvalidSpec if it is too large or cannot be decoded, or OSError."""
+def decode_head(head: bytes) -> str:
+    """Decode the start of an unknown file, in order to recognize it. It may be binary, or end within a character."""
+    return _decode(head, "replace")
+
+
+def _read_limited(path: Path, most_bytes: int) -> bytes:
+    """Read a file or a pipe. Raise InvalidSpec if it is too large, or OSError."""
     with path.open("rb") as file:
         content = file.read(most_bytes + 1)
     if len(content) > most_bytes:
         raise InvalidSpec(f"{path} is longer than {most_bytes} bytes; is it the right file?")
-    return decode_text(content, str(path))
+    return content
+
+
+def read_text(path: Path, most_bytes: int) -> str:
+    """Read and decode a text file. Raise InvalidSpec if it is too large or cannot be decoded, or OSError."""
+    return decode_text(_read_limited(path, most_bytes), str(path))
+
+
+def read_pem(path: Path) -> bytes:
+    """Read a file of CA certificates. Raises as `read_text`."""
+    return decode_pem(_read_limited(path, MAX_PEM_BYTES), str(path))

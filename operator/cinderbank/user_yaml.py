@@ -10,13 +10,14 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Container, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.text_files import special_space_hint
+from cinderbank.text_files import read_text
 
 MAX_DEPTH = 20
 """PyYAML's time grows with the square of the depth: six seconds for 5000 brackets."""
@@ -122,6 +123,20 @@ class _LimitedLoader(yaml.SafeLoader):
         return found
 
 
+def read_document(path: Path, most_bytes: int) -> str:
+    """Return the text of a YAML or *.json file, for `load` or `load_as_text`. Raises InvalidSpec, OSError."""
+    text = read_text(path, most_bytes)
+    if path.suffix != ".json" or not text.strip():
+        return text
+    try:
+        json.loads(text, parse_int=str)  # int() refuses thousands of digits
+    except json.JSONDecodeError as error:
+        raise InvalidSpec(f"{path} is not JSON: line {error.lineno}: {error.msg}") from None
+    except RecursionError:
+        raise InvalidSpec(f"{path} is nested more than {MAX_DEPTH} levels deep") from None
+    return text.replace("\t", " ")  # valid JSON has tabs only between its tokens, where YAML needs spaces
+
+
 def load(text: str, where: str) -> Any:
     """Parse YAML with its usual types, or return None if it is empty. Raise InvalidSpec, which begins with `where`."""
     with _open_loader(text, where, ignores_tags=False) as loader:
@@ -151,19 +166,13 @@ def load_as_text(
 @contextmanager
 def _open_loader(text: str, where: str, *, ignores_tags: bool) -> Iterator[_LimitedLoader]:
     """Yield a loader for `text`, and convert its errors to InvalidSpec without quoting the content."""
-    if "\t" in text:
-        with suppress(ValueError, RecursionError):  # JSON may be indented with tabs, and YAML may not
-            json.loads(text)
-            text = text.replace("\t", " ")
     try:
         yield _LimitedLoader(text, where, ignores_tags=ignores_tags)
     except yaml.MarkedYAMLError as error:
         # str(error) would repeat the lines around the error. The problem itself may quote a secret, too:
         # `password: !Secret!1` is an undefined tag handle '!Secret!'.
         problem = _QUOTED.sub(r"\1 ***", error.problem or "").replace("character *** that", "a character that")
-        raise InvalidSpec(
-            f"{where} is not YAML: {_line_prefix(error.problem_mark)}{problem}{special_space_hint(text)}"
-        ) from None
+        raise InvalidSpec(f"{where} is not YAML: {_line_prefix(error.problem_mark)}{problem}") from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         raise InvalidSpec(f"{where} is not YAML: line {line}: it has a control character") from None

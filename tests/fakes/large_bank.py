@@ -16,7 +16,7 @@ from cinderbank import lineage
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, join_body
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, join_body
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
 from tests.fakes.many_backups import BANK_ID, seal_one
@@ -35,7 +35,7 @@ def claim_tags(number: int) -> dict[str, str]:
     return {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: f"data-{number}"}
 
 
-class LargeBank:
+class LargeBank(ObjectStore):
     """`bank.store.interface.ObjectStore`, with pages as S3 has them. Volume N has the name vol-N and the claim shop/data-N, and
     all are backed up once an hour. Each backup has a seal, a manifest and an index part, in two copies."""
 
@@ -77,6 +77,9 @@ class LargeBank:
     def _has(self, key: str) -> bool:
         place = bisect_left(self._keys, key)
         return self._keys[place : place + 1] == [key]
+
+    def has_stale_listings(self):
+        return False
 
     def where(self) -> str:
         return "memory://large"

@@ -19,6 +19,7 @@ from cinderbank.bank.store.interface import (
     DataWithheld,
     DeleteFailure,
     ListingRow,
+    ObjectStore,
     join_body,
 )
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
@@ -59,7 +60,7 @@ def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key:
         in_one_thread(hook, count, verb, key)
 
 
-class MemoryStore:
+class MemoryStore(ObjectStore):
     """`bank.store.interface.ObjectStore`. Set `honours_conditions` to False for a store like rclone's."""
 
     def __init__(self) -> None:
@@ -141,6 +142,9 @@ class MemoryStore:
         return self.objects.get(key)
 
     # The contract.
+
+    def has_stale_listings(self):
+        return False
 
     def where(self) -> str:
         return "memory://bank"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from cinderbank.bank.store.interface import PeekResult, join_body
-from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention, Version
+from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention, Version, VersionedStore
 from cinderbank.errors import DataCorrupt, Retryable
 from tests.fakes.object_store import MemoryStore
 
@@ -20,7 +20,7 @@ class Kept:
     extended_at: datetime | None = None
 
 
-class VersionedMemoryStore(MemoryStore):
+class VersionedMemoryStore(MemoryStore, VersionedStore):
     """`bank.store.versions.VersionedStore`. Each write takes 10 ms.
 
     Like MinIO, it keeps the time of a version whose lock is extended. With `moves_times` it is like SeaweedFS. With

@@ -5,6 +5,7 @@ import random
 from dataclasses import replace
 
 from cinderbank.api.view import AnyKind
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
@@ -34,11 +35,14 @@ SPEC = {
 }
 
 
-class Prefix:
+class Prefix(ObjectStore):
     """The part of a bucket under a prefix."""
 
     def __init__(self, bucket, location):
         self.bucket, self.location, self.prefix = bucket, location, f"{location.prefix.strip('/')}/".lstrip("/")
+
+    def has_stale_listings(self):
+        return False
 
     def where(self):
         return f"{self.location.endpoint_url}/{self.location.bucket}/{self.prefix}"

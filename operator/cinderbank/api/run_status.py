@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import fields
 from datetime import datetime
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -388,7 +387,7 @@ class RunStatus(ApiModel):
         carry over from the `previous` status. Raise BrokenInvariant if the API server would refuse the result."""
         before = previous if isinstance(previous, Mapping) else {}
         values = {
-            **{each.name: getattr(memory, each.name) for each in fields(memory)},
+            **cls.values_of(memory),
             "transport_reason": memory.transport_reason or None,
             "observed_generation": generation,
             "phase": report.phase,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -244,7 +243,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
         """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
         run = None if memory.run is None else ActiveRunStatus.model_validate(memory.run)
-        values = {each.name: getattr(memory, each.name) for each in fields(memory)}
+        values = self.values_of(memory)
         return self.model_copy(update={**values, "run": run})
 
 

@@ -320,9 +320,11 @@ def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
             f" {_REMEDIES[server.status]} {server.id}` and try again, or exclude the server",
             reason="ServerNotReady",
         )
-    timeout = "image" if _is_being_imaged(server) else "snapshot"
+    if _is_being_imaged(server):
+        timeout, limit = "image", o.request.timeouts.image
+    else:
+        timeout, limit = "snapshot", o.request.timeouts.snapshot
     age = age_seconds(o, intents.BUSY)
-    limit = getattr(o.request.timeouts, timeout)
     message = f"{subject} is busy ({server.task_state or server.status})"
     if age > limit.total_seconds():
         raise ResourceFailed(

@@ -41,14 +41,7 @@ from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.metadata.state import observe, site_of
 from cinderbank.bank.object_lock.locks import KeyLockingStore, LockSetting, require_locking
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    MAX_CONTROL_BYTES,
-    ObjectStore,
-    TimedStore,
-    delete_on_exit,
-    first_versions,
-    is_empty,
-)
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, TimedStore, delete_on_exit, is_empty
 from cinderbank.bank.store.versions import HISTORY_ADVICE, VersionedStore, as_versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, SelectedBackup, Selection, VolumeId
@@ -73,7 +66,7 @@ def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None
     try:
         return _read_header(store, mends=mends)
     except InvalidSpec:
-        if (originals := first_versions(store)) is None:
+        if (originals := store.originals) is None:
             raise
     return _read_header(originals, mends=False)
 

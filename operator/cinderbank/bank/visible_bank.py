@@ -134,13 +134,13 @@ def visibility_of(bank: StoredBank) -> Visibility | None:
     return bank.visibility if isinstance(bank, VisibleBank) else None
 
 
-class _WithoutHidden:
+class _WithoutHidden(ObjectStore):
     """An `ObjectStore` that lacks the commit records of the backups that `bank` hides."""
 
     def __init__(self, store: ObjectStore, bank: VisibleBank) -> None:
         self._store = store
         self._bank = bank
-        self.originals = interface.first_versions(store)
+        self.originals = store.originals
 
     def _shows(self, name: str) -> bool:
         key = _commit_key(name)
@@ -150,10 +150,10 @@ class _WithoutHidden:
         return self._store.where()
 
     def has_stale_listings(self) -> bool:
-        return interface.has_stale_listings(self._store)
+        return self._store.has_stale_listings()
 
     def read_server_time(self) -> datetime | None:
-        return interface.read_server_time(self._store)
+        return self._store.read_server_time()
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         body = self._store.get(key, max_bytes)

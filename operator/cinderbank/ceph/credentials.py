@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.ceph import CEPH_UNUSABLE, CephAccess
-from cinderbank.text_files import decode_text
+from cinderbank.text_files import read_text
 
 MAX_FILE_BYTES = 64 << 10
 _CLIENT = re.compile(r"^[ \t]*\[[ \t]*(client\.[!-Z^-~]+)[ \t]*\]", re.MULTILINE)
@@ -33,7 +33,7 @@ class CephFiles:
 
 def read_access(name: str, conf: Path, keyring: Path, pools: Sequence[str]) -> CephAccess:
     """Read a ceph.conf and a keyring. Raises InvalidSpec (CephUnusable), which names the file and never quotes it."""
-    text = read_text(keyring)
+    text = _read_file(keyring)
     clients, keys = _CLIENT.findall(text), _KEY.findall(text)
     if len(clients) != 1 or len(keys) != 1:
         raise InvalidSpec(
@@ -41,23 +41,16 @@ def read_access(name: str, conf: Path, keyring: Path, pools: Sequence[str]) -> C
             " each; create it with `ceph auth get client.NAME`",
             reason=CEPH_UNUSABLE,
         )
-    if not (settings := read_text(conf)).strip():
+    if not (settings := _read_file(conf)).strip():
         raise InvalidSpec(f"{conf} is empty; create it with `ceph config generate-minimal-conf`", reason=CEPH_UNUSABLE)
     return CephAccess(name, settings, clients[0], keys[0], tuple(pools))
 
 
-def read_text(path: Path) -> str:
-    """Return the text with a Unix line end after every line, which Ceph's parser requires. Raises InvalidSpec."""
+def _read_file(path: Path) -> str:
+    """Return the text with a line end after every line, which Ceph's parser requires. Raises InvalidSpec."""
     try:
-        with path.open("rb") as file:
-            content = file.read(MAX_FILE_BYTES + 1)
+        return read_text(path, MAX_FILE_BYTES).removesuffix("\n") + "\n"
     except OSError as error:
         raise InvalidSpec(f"cannot read {path}: {error.strerror}", reason=CEPH_UNUSABLE) from error
-    if len(content) > MAX_FILE_BYTES:
-        raise InvalidSpec(f"{path} is longer than {MAX_FILE_BYTES} bytes; is it the right file?", reason=CEPH_UNUSABLE)
-    try:
-        text = decode_text(content, str(path))
     except InvalidSpec as error:
         raise InvalidSpec(error.message, reason=CEPH_UNUSABLE) from error
-    # Text that is copied from a web page has no-break spaces.
-    return text.replace("\xa0", " ").removesuffix("\n") + "\n"

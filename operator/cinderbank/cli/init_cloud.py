@@ -22,6 +22,7 @@ from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 from cinderbank.openstack.application_credentials import identity_of
 from cinderbank.openstack.session import CloudEntry, describe_connection, load_clouds, parse_cloud
+from cinderbank.text_files import decode_pem
 
 
 @dataclass
@@ -59,7 +60,8 @@ def plan_cloud_secret(
     with suppress(InvalidSpec):  # an invalid file is replaced
         plan.clouds = deep_merge(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
     wanted = _read_wanted_clouds(arguments, credentials, plan.clouds)
-    authorities = stored.get(CACERT, b"") if plan.clouds.keys() - wanted.keys() else b""
+    keeps_other_clouds = bool(plan.clouds.keys() - wanted.keys())
+    authorities = decode_pem(stored.get(CACERT, b""), f"Secret {name}, {CACERT}") if keeps_other_clouds else b""
     for key, cloud in wanted.items():
         before = plan.clouds.get(key)
         entry = _entry_of(cloud)

@@ -14,7 +14,7 @@ from cinderbank.kube.objects import Raw
 from cinderbank.stores.s3.aws_profile import MAX_FILE_BYTES
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import CREDENTIALS_HINT, find_keys, key_in_file, unusable_keys_hint
-from cinderbank.text_files import read_text
+from cinderbank.text_files import decode_head, decode_text, read_text
 
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
@@ -38,24 +38,22 @@ def choose_s3_keys(cluster: Cluster, arguments: InitOptions, name: str, old: Raw
             keys[key] = key_in_file(read_text(path, MAX_FILE_BYTES).encode(), f"--{key}-file {path}").encode()
         else:  # the user's keys may be meant for another store, so they never replace keys that work
             sources = [user_keys.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
-            keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
-        if not keys[key]:
+            keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"")
+        if not keys[key].strip():
             hint = (
                 f"--{key}-file {path} is empty"
                 if path
                 else f"give --{key}-file, or {CREDENTIALS_HINT}{unusable_keys_hint()}"
             )
             raise InvalidSpec(f"the S3 credentials are incomplete; {hint}", reason="CredentialsMissing")
-    access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
+    access_key, secret_key = (decode_text(value, f"Secret {name}, {key}").strip() for key, value in keys.items())
     source = "--access-key-id-file and --secret-access-key-file"
     # A token belongs to its access key, and is never kept for another.
-    tokens = {
-        os.environ.get(S3_KEYS[ACCESS_KEY_ID], "").strip(): os.environ.get("AWS_SESSION_TOKEN", ""),
-        stored.get(ACCESS_KEY_ID, b"").decode(errors="replace").strip(): stored.get(SESSION_TOKEN, b"").decode(
-            errors="replace"
-        ),
-    }
-    token = tokens.get(access_key, "").strip()
+    token = ""
+    if decode_head(stored.get(ACCESS_KEY_ID, b"")).strip() == access_key:  # an unreadable key is being replaced
+        token = decode_text(stored.get(SESSION_TOKEN, b""), f"Secret {name}, {SESSION_TOKEN}").strip()
+    elif os.environ.get(S3_KEYS[ACCESS_KEY_ID], "").strip() == access_key:
+        token = os.environ.get("AWS_SESSION_TOKEN", "").strip()
     if default and default.access_key == access_key:
         source, token = default.source, default.session_token or token
     if path := arguments.session_token_file:

@@ -28,7 +28,6 @@ from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_s3_keys import choose_s3_keys
 from cinderbank.cli.init_secrets import SecretData, tolerate_unreachable
 from cinderbank.cli.output.formats import say
-from cinderbank.client.clouds import MAX_CA_BYTES
 from cinderbank.client.cluster import Cluster
 from cinderbank.controllers.context.banks import s3_location_of
 from cinderbank.errors import Forbidden, format_names
@@ -37,7 +36,7 @@ from cinderbank.process import secret_files
 from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
-from cinderbank.text_files import read_text
+from cinderbank.text_files import read_pem
 
 MAX_SAMPLED_BANKS = 20
 """One spec serves all namespaces of a ClusterBackupBank, so a few of their banks stand for the others."""
@@ -157,7 +156,7 @@ def _read_authorities(cluster: Cluster, arguments: InitOptions, spec: BackupBank
         return b""
     stored = cluster.secret(reference.name) or {}
     if arguments.ca_file:
-        return read_text(arguments.ca_file, MAX_CA_BYTES).encode()
+        return read_pem(arguments.ca_file)
     return stored.get(reference.key, b"")
 
 

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.cli.cluster import print_problems
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import run_of
-from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table, say
-from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.output.formats import bar_text, print_json, print_table, say
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, has_succeeded, is_ready
 from cinderbank.client.cluster import title
 from cinderbank.client.object_lock import format_lock
@@ -22,6 +21,9 @@ from cinderbank.kube.objects import Raw
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED
 from cinderbank.restore.pvc_state import REVERT_DECISIONS, RollbackStage
 from cinderbank.runs.state import Phase
+
+if TYPE_CHECKING:
+    from cinderbank.cli.output.terminal import TerminalLines
 
 BAR_CHARACTERS = 20
 _STAGE_TEXTS: dict[str, str] = {
@@ -38,13 +40,17 @@ class ProgressDisplay:
     """Shows progress on stderr: redrawn on a terminal, else a line for each phase, problem and tenth of the data."""
 
     def __init__(self) -> None:
-        self._drawn_lines = 0
+        self._terminal: TerminalLines | None = None
+        if sys.stderr.isatty():
+            from cinderbank.cli.output import terminal
+
+            self._terminal = terminal.TerminalLines()
         self._logged: dict[str, object] = {}
 
     def show(self, objects: Sequence[Raw]) -> None:
         width = max(len(title(raw)) for raw in objects)
-        if sys.stderr.isatty():
-            self._draw(objects, width)
+        if self._terminal:
+            self._terminal.show(_screen_lines(objects, width, self._terminal.height))
             return
         for raw in objects:
             state = (_phase_of(raw), [each.reason for each in find_problems(raw)], _percent_done(raw) // 10)
@@ -52,18 +58,14 @@ class ProgressDisplay:
                 self._logged[title(raw)] = state
                 say(_format_line(raw, width))
 
-    def _draw(self, objects: Sequence[Raw], width: int) -> None:
-        # The cursor cannot return to a line that has left the screen, and a wrapped line would count twice.
-        columns, rows = shutil.get_terminal_size()
-        max_lines = max(rows - 2, 1)
-        shown = objects if len(objects) <= max_lines else sorted(objects, key=_display_order)[:max_lines]
-        lines = [_format_line(raw, width) for raw in shown]
-        if len(objects) > 1:
-            lines.append(f"{sum(map(has_succeeded, objects))} of {len(objects)} completed")
-        up = f"\x1b[{self._drawn_lines}F" if self._drawn_lines else ""
-        text = "".join(f"{clean(line)[: columns - 1]}\x1b[K\n" for line in lines)
-        print(Verbatim(f"{up}{text}\x1b[J"), end="", file=sys.stderr, flush=True)
-        self._drawn_lines = len(lines)
+
+def _screen_lines(objects: Sequence[Raw], width: int, screen_height: int) -> list[str]:
+    max_lines = max(screen_height - 2, 1)  # the total and the cursor need a line each
+    shown = objects if len(objects) <= max_lines else sorted(objects, key=_display_order)[:max_lines]
+    lines = [_format_line(raw, width) for raw in shown]
+    if len(objects) > 1:
+        lines.append(f"{sum(map(has_succeeded, objects))} of {len(objects)} completed")
+    return lines
 
 
 def _display_order(raw: Raw) -> tuple[bool, bool]:

@@ -17,9 +17,7 @@ from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.session import SYSTEM_CA_FILES, Connection, auth_plugin, connect, parse_cloud, recognized_keys
 from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables_hint
 from cinderbank.process import secret_files
-from cinderbank.text_files import read_text
-
-MAX_CA_BYTES = 4 << 20
+from cinderbank.text_files import read_pem
 
 
 def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] = lambda _: None) -> JobCloud:
@@ -61,7 +59,7 @@ def _read_ca_bundle(cloud: UserCloud, cacert: str) -> bytes | None:
     path = Path(os.path.expanduser(cacert))
     if cloud.path and (sibling := cloud.path.parent / path).exists():
         path = sibling
-    return read_text(path, MAX_CA_BYTES).encode()
+    return read_pem(path)
 
 
 @contextmanager

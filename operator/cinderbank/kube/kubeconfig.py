@@ -13,8 +13,7 @@ from kubernetes.client import Configuration
 from kubernetes.config import kube_config
 
 from cinderbank import kube_yaml, user_yaml
-from cinderbank.errors import InvalidSpec
-from cinderbank.text_files import read_text
+from cinderbank.errors import InvalidSpec, format_names
 
 _MAX_FILE_BYTES = 16 << 20
 _KINDS = ("context", "cluster", "user")
@@ -45,7 +44,9 @@ class Kubeconfig:
         self._name = context or (current[0] if current else "")
         self._has_context_conflict = not context and len(set(current)) > 1
         if not self._name:
-            raise self._error(f"it has no current-context; its contexts are: {_format_names(self._entries['context'])}")
+            raise self._error(
+                f"it has no current-context; its contexts are: {_names_or_none(self._entries['context'])}"
+            )
         self._context = self._section("context", self._name)
         self._cluster, self._user = (str(self._context.get(kind) or "") for kind in ("cluster", "user"))
         if not self._section("cluster", self._cluster).get("server"):
@@ -111,7 +112,7 @@ class Kubeconfig:
         name = self._user
         if name not in self._entries["user"]:
             problem = f"names the unknown user {name!r}" if name else "names no user"
-            return f"{problem}; the users are: {_format_names(self._entries['user'])}"
+            return f"{problem}; the users are: {_names_or_none(self._entries['user'])}"
         found = ", ".join(key for key in _AUTH_KEYS if key in self._section("user", name))
         if has_credentials:
             return f"has the user {name!r}, with {found}; log in again if that has expired"
@@ -145,7 +146,7 @@ class Kubeconfig:
 
     def _section(self, kind: str, name: str) -> dict[str, Any]:
         if name not in self._entries[kind]:
-            raise self._error(f"it has no {kind} {name!r}; its {kind}s are: {_format_names(self._entries[kind])}")
+            raise self._error(f"it has no {kind} {name!r}; its {kind}s are: {_names_or_none(self._entries[kind])}")
         if not isinstance(section := self._entries[kind][name].value.get(kind), dict):
             raise self._error(f"{kind} {name!r} has no section `{kind}`; check the indentation")
         return section
@@ -176,7 +177,7 @@ def _existing_files(paths: str) -> list[str]:
 
 def _load_file(path: str) -> dict[str, Any]:
     try:
-        content = user_yaml.load(read_text(Path(path), _MAX_FILE_BYTES), f"kubeconfig {path}")
+        content = user_yaml.load(user_yaml.read_document(Path(path), _MAX_FILE_BYTES), f"kubeconfig {path}")
     except OSError as error:
         raise InvalidSpec(f"kubeconfig {path} cannot be read: {error.strerror}") from None
     if not isinstance(content, dict | None):
@@ -184,5 +185,5 @@ def _load_file(path: str) -> dict[str, Any]:
     return content or {}
 
 
-def _format_names(names: Iterable[str]) -> str:
-    return ", ".join(sorted(name[:80] for name in names)[:20]) or "none"
+def _names_or_none(names: Iterable[str]) -> str:
+    return format_names(sorted(name[:80] for name in names), most=20) or "none"

@@ -15,11 +15,13 @@ import re
 import threading
 import time
 import uuid
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
+
+from cachetools import TTLCache
 
 from cinderbank.api.run_status import RunStatus
 from cinderbank.errors import CinderbankError, SourceGone, Unavailable
@@ -256,7 +258,7 @@ class KubeEvents:
         self._clock = clock
         self._last_minute: deque[tuple[float, str]] = deque()
         """Time and namespace of each Event of the last minute."""
-        self._sent_at: OrderedDict[tuple[str, str, str], float] = OrderedDict()
+        self._sent: TTLCache[tuple[str, str, str], bool] = TTLCache(MAX_RECENT_EVENTS, REPEAT_SECONDS, clock)
         self._queue: queue.Queue[dict[str, Any] | None] = queue.Queue(1000)
         self._thread = threading.Thread(target=self._loop, name="events", daemon=True)
 
@@ -305,7 +307,7 @@ class KubeEvents:
 
     def _write(self, event: dict[str, Any]) -> None:
         now, key = self._clock(), (event["regarding"]["uid"], event["reason"], event["note"])
-        if key in self._sent_at and now - self._sent_at[key] < REPEAT_SECONDS:
+        if key in self._sent:
             return
         namespace = event["metadata"]["namespace"]
         while self._last_minute and now - self._last_minute[0][0] >= 60:
@@ -315,7 +317,4 @@ class KubeEvents:
             return
         self._last_minute.append((now, namespace))
         self._api.create(events_path(namespace), event)
-        self._sent_at[key] = now
-        self._sent_at.move_to_end(key)
-        if len(self._sent_at) > MAX_RECENT_EVENTS:
-            self._sent_at.popitem(last=False)
+        self._sent[key] = True

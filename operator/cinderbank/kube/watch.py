@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib
 import logging
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from functools import partial
-from types import ModuleType
 from typing import Any
 
 import kopf
+from kopf._cogs.clients import watching
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
@@ -33,7 +32,6 @@ log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 1.0
 FIRST_LIST_RETRY_SECONDS = 5.0
 REFUSED_WATCH_SECONDS = 2.0
-STREAM_MODULE = "kopf._cogs.clients.watching"
 
 OnEvent = Callable[[bool, dict[str, Any]], None]
 """Called with (is_gone, object) on the event loop: must return at once."""
@@ -89,70 +87,30 @@ class Informer:
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
         try:
-            if (watching := _find_stream_module()) is not None:
-                await self._watch_through_stream(watching)
-            else:
-                log.warning(
-                    "kopf has no %s.infinite_watch. Events go through its handlers, which is slower with thousands of"
-                    " objects; install the version of kopf that cinderbank requires",
-                    STREAM_MODULE,
-                )
-                await self._watch_through_handlers()
+            await self._run_kopf()
         finally:
             heartbeat.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await heartbeat
 
-    async def _run_kopf(self, namespaces: Sequence[str], stop: threading.Event) -> None:
-        settings = build_settings()
-        if stop is not self._stop:  # kopf will be restarted, but by default it kills the process after an error
-            settings.process.ultimate_exiting_timeout = None
-        await kopf.operator(
-            registry=build_registry(self._on_event),
-            settings=settings,
-            standalone=True,
-            clusterwide=not namespaces,
-            namespaces=namespaces,
-            stop_flag=stop,
-            ready_flag=self._ready,
-            # Without an identity, kopf looks up the user's name, and the user of a Pod has none.
-            identity="cinderbank",  # type: ignore[arg-type]
-        )
-
-    async def _watch_through_stream(self, watching: Any) -> None:
+    async def _run_kopf(self) -> None:
         stream = watching.infinite_watch
-        watching.infinite_watch = partial(intercept_events, partial(self._retry_stream, stream), self._on_event)
+        intercepted: Any = partial(intercept_events, partial(self._retry_stream, stream), self._on_event)
+        watching.infinite_watch = intercepted
         try:
-            await self._run_kopf(self._namespaces, self._stop)
+            await kopf.operator(
+                registry=build_registry(),
+                settings=build_settings(),
+                standalone=True,
+                clusterwide=not self._namespaces,
+                namespaces=self._namespaces,
+                stop_flag=self._stop,
+                ready_flag=self._ready,
+                # Without an identity, kopf looks up the user's name, and the user of a Pod has none.
+                identity="cinderbank",  # type: ignore[arg-type]
+            )
         finally:
             watching.infinite_watch = stream
-
-    async def _watch_through_handlers(self) -> None:
-        """Watch through kopf's public interface only. There a refusal in one namespace ends all watches, so kopf starts
-        anew whenever a namespace is lost or back."""
-        if not self._namespaces:
-            await self._run_kopf((), self._stop)
-        while self._namespaces and not self._stop.is_set():
-            served, outdated = self._served_namespaces(), threading.Event()
-            observer = asyncio.create_task(self._set_when_changed(served, outdated))
-            try:
-                await (self._run_kopf(served, outdated) if served else observer)
-            except Exception as error:  # noqa: BLE001 - kopf's errors are private, and do not name the namespace
-                log.warning("restarting the watches after an error: %s", error)
-                for namespace in served:
-                    self._on_refused(namespace)
-                await asyncio.sleep(REFUSED_WATCH_SECONDS)
-            finally:
-                observer.cancel()
-                outdated.set()  # a thread of kopf waits for it
-
-    def _served_namespaces(self) -> list[str]:
-        return [each for each in self._namespaces if not self._is_lost(each)]
-
-    async def _set_when_changed(self, served: list[str], outdated: threading.Event) -> None:
-        while served == self._served_namespaces() and not self._stop.is_set():
-            await asyncio.sleep(HEARTBEAT_SECONDS)
-        outdated.set()
 
     async def _retry_stream(self, stream: Callable[..., AsyncIterator[Any]], **options: Any) -> AsyncIterator[Any]:
         """Yield from `stream`, restarting it after a 403 or 404 in its namespace. kopf would end all watches."""
@@ -172,14 +130,6 @@ class Informer:
         while True:
             self._heartbeat_at = time.monotonic()
             await asyncio.sleep(HEARTBEAT_SECONDS)
-
-
-def _find_stream_module() -> ModuleType | None:
-    try:
-        module = importlib.import_module(STREAM_MODULE)
-    except ImportError:
-        return None
-    return module if hasattr(module, "infinite_watch") else None
 
 
 async def intercept_events(
@@ -220,7 +170,7 @@ def build_settings() -> kopf.OperatorSettings:
     return settings
 
 
-def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.OperatorRegistry:
+def build_registry() -> kopf.OperatorRegistry:
     """Return a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
     registry = kopf.OperatorRegistry()
 
@@ -243,9 +193,8 @@ def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.Operat
             trust_env=settings.networking.trust_env,
         )
 
-    async def handle_event(event: kopf.RawEvent, **_: Any) -> None:
-        """Deliver an event that `intercept_events` has not taken. kopf watches only kinds that have a handler."""
-        _deliver(event, on_event)
+    async def handle_event(**_: Any) -> None:
+        """kopf watches only kinds that have a handler. `intercept_events` takes the events before they get here."""
 
     for plural in (each.plural for each in RESOURCES if each.watched):
         watch = kopf.on.event(GROUP, VERSION, plural, id=f"seen-{plural}", registry=registry)

@@ -147,7 +147,7 @@ def load_clouds(content: bytes) -> dict[str, Any]:
     """Parse a clouds.yaml, keeping every value as text. Raises InvalidSpec."""
     if len(content) > MAX_CLOUDS_FILE_BYTES:
         raise InvalidSpec(f"clouds.yaml is longer than {MAX_CLOUDS_FILE_BYTES} bytes")
-    return parse_clouds_text(decode_text(content, "clouds.yaml is not YAML"), "clouds.yaml", ignores_tags=True)
+    return parse_clouds_text(decode_text(content, "clouds.yaml"), "clouds.yaml", ignores_tags=True)
 
 
 def parse_clouds_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:

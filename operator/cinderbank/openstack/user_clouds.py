@@ -17,7 +17,6 @@ import json
 import os
 import warnings
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
@@ -37,7 +36,7 @@ from cinderbank.openstack.session import (
     recognized_keys,
 )
 from cinderbank.process import secret_files
-from cinderbank.text_files import read_text
+from cinderbank.user_yaml import read_document
 
 Entry = dict[str, Any]
 
@@ -125,10 +124,7 @@ def _load_entry(path: Path, name: str | None, secure_file: str | None, *, search
 
 
 def _read_config_file(path: Path) -> dict[str, Any]:
-    text = read_text(path, 2 * MAX_CLOUDS_FILE_BYTES)
-    if path.suffix == ".json":
-        with suppress(ValueError, RecursionError):  # YAML has no tabs; it reports the other faults with their line
-            text = json.dumps(json.loads(text))
+    text = read_document(path, 2 * MAX_CLOUDS_FILE_BYTES)
     is_blank = all(line.lstrip()[:1] in ("", "#") for line in text.split("\n"))
     return {} if is_blank else _deep_merge({}, parse_clouds_text(text, str(path)))
 

@@ -132,7 +132,11 @@ Transfer = BackupTransfer | RestoreTransfer | UpdateTransfer | CompareTransfer |
 
 def job_volume(request: object) -> Device | RbdVolume | None:
     """Return the volume that a job accesses directly, or None. Such a job needs no cloud credentials."""
-    found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
+    found: object = None
+    if isinstance(request, BackupTransfer):
+        found = request.image
+    elif isinstance(request, RestoreTransfer | UpdateTransfer | CompareTransfer):
+        found = request.target
     return found if isinstance(found, Device | RbdVolume) else None
 
 

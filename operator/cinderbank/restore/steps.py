@@ -49,7 +49,7 @@ from cinderbank.runs.pvc.interface import (
     VolumeMode,
 )
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
-from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.state import Memory, Phase, Request, RunObserved, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
 
 T = TypeVar("T")
@@ -153,6 +153,11 @@ class RestoreMemory(Memory):
     @property
     def has_standby_volume(self) -> bool:
         return self.standby is not None and self.standby.stage is not StandbyStage.RETURNED
+
+    @property
+    def restored_volume_id(self) -> str | None:
+        is_completed = self.outcome is not None and self.outcome.phase is Phase.COMPLETED
+        return self.created_volume_id if is_completed else None
 
 
 def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:

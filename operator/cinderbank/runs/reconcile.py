@@ -249,14 +249,12 @@ def _build_report(kind: RunKind[L], initial: L, memory: Memory, observed: L | No
 
 def _saved_temporaries(memory: Memory) -> tuple[TempResource, ...]:
     """Return the temporary resources that the intents name, for use when the cloud cannot be read."""
-    is_restored = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    restored_id = getattr(memory, "created_volume_id", None) if is_restored else None
     kinds = {intents.DRILL_IMAGE: "image", intents.DELTA_SNAPSHOT: "snapshot"}
     begun = [(step, intents.find(memory, step)) for step in intents.MADE_IN_CLOUD]
     return tuple(
         TempResource(kinds.get(step, step), intent.resource_id, "")
         for step, intent in begun
-        if intent is not None and intent.resource_id and intent.resource_id != restored_id
+        if intent is not None and intent.resource_id and intent.resource_id != memory.restored_volume_id
     )
 
 

@@ -152,7 +152,7 @@ def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
     """Return the back-off after this many failures in a row. A Retry-After header counts up to 10 minutes."""
     curve = next((curve for kind, curve in BACKOFF_CURVES if isinstance(error, kind)), BackoffCurve(5, 300))
     seconds = curve.seconds(failures)
-    retry_after = getattr(error, "retry_after_seconds", None)
+    retry_after = error.retry_after_seconds if isinstance(error, CinderbankError) else None
     if retry_after:
         seconds = max(seconds, min(float(retry_after), 600.0))
     return with_jitter(seconds, f"{seed}:{failures}")

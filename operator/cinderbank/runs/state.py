@@ -240,6 +240,11 @@ class Memory:
         return False
 
     @property
+    def restored_volume_id(self) -> str | None:
+        """The volume of a restore that has completed. It is the result, and no longer temporary."""
+        return None
+
+    @property
     def is_direct(self) -> bool:
         """True if a transport is chosen whose job accesses the data itself, without a Glance image."""
         return self.transport is not None and self.transport not in _THROUGH_GLANCE

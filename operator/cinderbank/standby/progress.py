@@ -101,7 +101,12 @@ def _written_content(entry: StandbyVolume, restore: WatchedRestore, volume: Volu
     known = (each for each in (entry.content, entry.recovery_point, entry.target) if each)
     before = next((each for each in known if each.backup_id == restore.backup_id), None)
     values = before.model_dump() if before else {}
-    values |= {name: getattr(restore, name) for name in ("backup_id", "snapshot_at", "content_hash", "updated_at")}
+    values |= {
+        "backup_id": restore.backup_id,
+        "snapshot_at": restore.snapshot_at,
+        "content_hash": restore.content_hash,
+        "updated_at": restore.updated_at,
+    }
     if restore.has_started:
         values |= {"stamp": restore.stamp, "transport": restore.transport, "size_gib": volume.size_gib}
     if restore.mode is StandbyMode.UPDATE:

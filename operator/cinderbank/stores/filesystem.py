@@ -14,14 +14,15 @@ import stat
 import threading
 import time
 import uuid
-from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from itertools import groupby, pairwise
 
+from cachetools import LRUCache
+
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, PeekResult, body_bytes
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores.host_lock import NO_SPACE_ERRNOS, WRITER_OFFSETS, Host, HostLock
 from cinderbank.stores.ownership import PRIVATE_DIRECTORY, PRIVATE_FILE, BankAccess
@@ -66,7 +67,7 @@ def translate_os_error(error: OSError, root: str, key: str = "", *, writes: bool
     return Forbidden(f"{message}; {remedy}", reason="BankNotWritable" if writes else "BankAccessDenied")
 
 
-class FilesystemStore:
+class FilesystemStore(ObjectStore):
     """`bank.store.interface.ObjectStore` in an existing directory; thread-safe. Close it when done.
 
     The directory is opened at the first use, and the store is bound to it: once another directory is at its path, or
@@ -85,7 +86,7 @@ class FilesystemStore:
         self._lock: HostLock | None = None
         self._had_header = False
         self._has_links: bool | None = None
-        self._synced: OrderedDict[int, int] = OrderedDict()
+        self._synced: LRUCache[int, int] = LRUCache(MAX_SYNCED_DIRECTORIES)
         """Directories whose own entry is durable, by inode. Each stays open, so that no new one gets its number."""
 
     def close(self) -> None:
@@ -97,6 +98,9 @@ class FilesystemStore:
             if self._opened_root is not None:
                 os.close(self._opened_root)
             self._lock = self._opened_root = None
+
+    def has_stale_listings(self) -> bool:
+        return False
 
     def where(self) -> str:
         return self.path
@@ -265,15 +269,15 @@ class FilesystemStore:
         for parent, child in pairwise(path):
             inode = os.fstat(child).st_ino
             with self._state_lock:
-                if inode in self._synced:
-                    self._synced.move_to_end(inode)
+                if self._synced.get(inode) is not None:
                     continue
             sync_directory(parent)
             with self._state_lock:
-                if inode not in self._synced:
-                    self._synced[inode] = os.dup(child)
-                if len(self._synced) > MAX_SYNCED_DIRECTORIES:
-                    os.close(self._synced.popitem(last=False)[1])
+                if inode in self._synced:
+                    continue
+                if len(self._synced) == self._synced.maxsize:  # the cache would evict without closing
+                    os.close(self._synced.popitem()[1])
+                self._synced[inode] = os.dup(child)
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         """Delete the objects durably, and the directories that become empty."""

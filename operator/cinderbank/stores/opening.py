@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
@@ -26,7 +26,7 @@ def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
         config.location,
         config.credentials,
         bandwidth=Bandwidth(limit) if limit is not None else None,
-        line=RequestLimiter(config.concurrent_requests, limit),
+        limiter=RequestLimiter(config.concurrent_requests, limit),
         renewal=renewal,
     )
 

@@ -39,7 +39,7 @@ from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
-from cinderbank.bank.store.interface import Body, Buffer, with_short_retries
+from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.bank.store.parallel import ChunkPool, limiters_of
 from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory, scale_to_budget
 from cinderbank.lineage import MOVED_TO_TAG
@@ -412,7 +412,7 @@ class BackupAttempt:
     def _begin_read_back(self, bank: StoredBank) -> ReadBack | None:
         if self.base is None or bank.read_back_period is None:
             return None
-        base = BackupReader(with_short_retries(bank.store), self._description.site, self.base.manifest, bank.keys)
+        base = BackupReader(bank.store.with_short_retries(), self._description.site, self.base.manifest, bank.keys)
         # The application is stopped until a move has ended, so its final backup leaves what is due to a later one.
         is_postponed = MOVED_TO_TAG in self._description.tags
         reader = self._reporting.enter_context(bank.reporting(base))

@@ -15,14 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from cinderbank.bank.store.interface import (
-    EXECUTOR_FACTORY,
-    Body,
-    DeleteFailure,
-    ListingRow,
-    has_stale_listings,
-    join_body,
-)
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY, Body, DeleteFailure, ListingRow, ObjectStore, join_body
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.object_store import Crash, MemoryStore
 
@@ -173,7 +166,7 @@ class Scheduler:
             self.kill(actor)
 
 
-class SteppedStore:
+class SteppedStore(ObjectStore):
     """`bank.store.interface.ObjectStore` of one actor: each request, and each page of a LIST, is a step."""
 
     def __init__(self, scheduler: Scheduler, actor: Actor) -> None:
@@ -185,7 +178,7 @@ class SteppedStore:
         return self._memory.where()
 
     def has_stale_listings(self) -> bool:
-        return has_stale_listings(self._memory)
+        return self._memory.has_stale_listings()
 
     def _effect(self, verb: str, key: str, act: Callable[[], object]) -> object:
         """A request that changes something; sometimes it lands when its sender has given up."""

@@ -24,7 +24,7 @@ def read(folder, conf=CONF, keyring=KEYRING):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("change", [("\n", "\r\n"), ("\n", "\r"), (" ", "\xa0")])
+@pytest.mark.parametrize("change", [("\n", "\r\n"), ("\n", "\r")])
 def test_encodings_and_line_ends_do_not_matter(tmp_path, encoding, change):
     found = read(tmp_path, *(text.rstrip().replace(*change).encode(encoding) for text in (CONF, KEYRING)))
     assert found == ACCESS and KEY not in repr(found)
@@ -45,7 +45,7 @@ def test_comments_and_the_messages_of_ceph_are_skipped(tmp_path, keyring):
         ("keyring", KEY, "ceph auth get client.NAME"),
         ("keyring", KEYRING.replace(KEY, KEY[:30]), "0 valid keys"),
         ("keyring", KEYRING + KEYRING.replace("backup", "admin"), "2 [client.NAME] sections"),
-        ("keyring", KEYRING.encode() + b"\xff", "line 4 is neither UTF-8"),
+        ("keyring", KEYRING.encode() + b"\xff", "its encoding is neither UTF-8"),
         ("conf", "", "generate-minimal-conf"),
         pytest.param("conf", "#" * (MAX_FILE_BYTES + 1), "is longer than", id="long"),
     ],

@@ -52,7 +52,11 @@ def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_pa
 
 @pytest.mark.parametrize(
     ("name", "unneeded"),
-    [("job", "kopf kubernetes openstack"), ("bank list", "kopf kubernetes openstack"), ("restore", "kopf openstack")],
+    [
+        ("job", "kopf kubernetes openstack"),
+        ("bank list", "kopf kubernetes openstack rich"),
+        ("restore", "kopf openstack"),
+    ],
 )
 def test_a_command_imports_only_what_it_needs(name, unneeded):
     code = f"import sys; from cinderbank.cli import registry; registry.load({name!r}); print(*sys.modules)"

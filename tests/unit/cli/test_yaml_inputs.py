@@ -55,7 +55,7 @@ def test_aliases_and_nesting_are_limited_in_every_file(bank_file, capsys, file, 
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("text", [KUBECONFIG + "---\n", json.dumps(yaml.safe_load(KUBECONFIG), indent="\t")])
+@pytest.mark.parametrize("text", [KUBECONFIG + "---\n", json.dumps(yaml.safe_load(KUBECONFIG), indent=2)])
 def test_a_kubeconfig_as_editors_save_it(bank_file, text, encoding):
     Path("kube").write_text(text, encoding, newline="\r\n")
     assert Kubeconfig("kube").namespace == "shop"
@@ -144,7 +144,7 @@ def test_what_is_wrong_with_an_openrc_is_named(s3, monkeypatch, capsys, variable
     [
         (b"\n", "it is empty"),
         (b"-----BEGIN PRIVATE KEY-----\n", "PEM file"),
-        (bytes(range(32)).hex().encode(), "hexadecimal"),
+        (base64.b64encode(bytes(range(32))).decode().encode("utf-16-le"), "its encoding is neither"),
         (base64.b64encode(base64.b64encode(bytes(range(32)))), "base64 twice"),
         (base64.b64encode(bytes(range(16))), "base64 of 16 bytes"),
         (bytes(range(32)) + b"\n", "a line break"),

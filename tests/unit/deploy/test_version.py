@@ -1,6 +1,5 @@
 """The version has one source, pyproject.toml. Everything that shows it follows that."""
 
-import os
 import re
 import runpy
 import shutil
@@ -33,18 +32,6 @@ def write_project(root, name, version):
 def test_the_cli_prints_it(word, capsys):
     assert main([word]) == 0
     assert capsys.readouterr().out == f"cinderbank {VERSION}\n"
-
-
-@pytest.mark.parametrize(("project", "is_ours"), [("cinderbank", True), ("another", False)])
-def test_a_source_tree_has_its_own_version_whatever_is_installed(tmp_path, project, is_ours):
-    package = tmp_path / "operator/cinderbank"
-    package.mkdir(parents=True)
-    for name in ("__init__.py", "config.py"):
-        shutil.copy(ROOT / "operator/cinderbank" / name, package)
-    write_project(tmp_path, project, "9.8.7")
-    command = [sys.executable, "-c", "from cinderbank.config import *; print(installed_version())"]
-    said = subprocess.check_output(command, env=os.environ | {"PYTHONPATH": str(package.parent)}, text=True)
-    assert (said == "9.8.7\n") == is_ours
 
 
 def test_every_copy_is_current():

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from cinderbank.bank.store import resources
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MIB
 from cinderbank.jobs.memory_budget import LIMIT_VARIABLE, REQUEST_VARIABLE, read_budget_bytes

@@ -187,7 +187,7 @@ def test_each_bank_of_a_copy_has_its_own_limits(near: S3Server, monkeypatch: pyt
 
     class Watched(S3Store):
         def __init__(self, location: S3Location, credentials: S3Credentials, **options: Any) -> None:
-            limits[credentials.access_key] = (options["bandwidth"] is not None, options["line"].pace.most)
+            limits[credentials.access_key] = (options["bandwidth"] is not None, options["limiter"].pace.most)
             super().__init__(location, credentials, **options)
 
     # The real client does the work: a server sees a limit only as a duration.

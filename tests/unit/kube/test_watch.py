@@ -1,16 +1,13 @@
-"""Tests the watches with the real kopf: as it is, and without the private function that we wrap."""
+"""Tests the watches with the real kopf."""
 
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from queue import SimpleQueue
-from types import SimpleNamespace
 
 import pytest
-from kopf._cogs.clients import watching
 
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
@@ -20,8 +17,6 @@ from tests.fakes.kube_server import WatchedKube, serving
 
 MANY = 600
 """More than one page of a list."""
-PRIVATE_FUNCTION = "infinite_watch"
-"""The function of kopf that a warning names if it is missing."""
 
 
 @pytest.fixture
@@ -32,15 +27,6 @@ def kube(tmp_path, monkeypatch) -> Iterator[WatchedKube]:
         monkeypatch.setattr("kubernetes.config.kube_config.KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "config"))
         monkeypatch.setattr("kubernetes.client.Configuration._default", None)  # kopf's login sets it
         yield found
-
-
-def take_from_kopf(what: str, monkeypatch) -> None:
-    """As after a renaming in kopf: it still watches, but nobody finds the function under its name."""
-    monkeypatch.setattr("kopf._core.reactor.queueing.watching", SimpleNamespace(**vars(watching)))
-    if what == "function":
-        monkeypatch.delattr(watching, "infinite_watch")
-    else:
-        monkeypatch.setitem(sys.modules, watching.__name__, None)
 
 
 def put(kube: WatchedKube, name: str, namespace: str = "team") -> Object:
@@ -76,30 +62,16 @@ def assert_a_short_life_is_seen(kube: WatchedKube, events) -> None:
 
 
 @pytest.mark.parametrize("namespaces", [(), ("team",)])
-def test_every_event_arrives_in_order_also_after_an_error(namespaces, kube, caplog) -> None:
+def test_every_event_arrives_in_order_also_after_an_error(namespaces, kube) -> None:
     names = [put(kube, f"{number:03}")["metadata"]["name"] for number in range(MANY)]
     with watched(namespaces) as events:
         assert [events.get(timeout=120) for _ in names] == [(False, name) for name in names]
         assert_a_short_life_is_seen(kube, events)
-    assert PRIVATE_FUNCTION not in caplog.text
-
-
-@pytest.mark.parametrize(("missing", "namespaces"), [("function", ()), ("module", ("team",))])
-def test_without_the_private_function_events_arrive_through_handlers(
-    missing, namespaces, kube, monkeypatch, caplog
-) -> None:
-    take_from_kopf(missing, monkeypatch)
-    names = [put(kube, f"{number:03}")["metadata"]["name"] for number in range(10)]
-    with watched(namespaces) as events:
-        assert sorted(events.get(timeout=120) for _ in names) == [(False, name) for name in names]
-        assert_a_short_life_is_seen(kube, events)
-    assert caplog.text.count(PRIVATE_FUNCTION) == 1
     assert not [event for _, event in kube.changes if b"MODIFIED" in event], "kopf changes no object"
 
 
 @pytest.mark.nightly
-def test_through_handlers_a_namespace_that_refuses_stops_no_other_and_can_come_back(kube, monkeypatch) -> None:
-    take_from_kopf("function", monkeypatch)
+def test_a_namespace_that_refuses_stops_no_other_and_can_come_back(kube) -> None:
     kube.refused["closed"] = 403
     lost, told = set(), SimpleQueue()
 

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.store.resources import usable_cores
 from cinderbank.facts import GIB, MIB
 from cinderbank.ports.jobs import CopyTransfer
@@ -47,15 +47,15 @@ def store(tmp_path):
         bank.open_session(SITE, backup_id, VOLUME)
         run_backup(transfer, bank, None, meter(), Geometry(2 * CHUNK, CHUNK))
         bank.seal(SITE, backup_id, VOLUME)
-    store.line = RequestLimiter()
-    store.line.proven_bytes = GIB
+    store.limiter = RequestLimiter()
+    store.limiter.proven_bytes = GIB
     return store
 
 
 @pytest.mark.parametrize(("cores", "chunks"), [(2, 20), (4, 17), (64, 17)], indirect=["cores"])
 def test_many_cores_do_not_take_the_memory_of_a_copy(store, cores, chunks):
     run_copy(CopyTransfer(SITE, INCREMENTAL, INCREMENTAL, 2 * CHUNK), bank_on(store), bank_on(MemoryStore()), meter())
-    assert store.line.proven_bytes == chunks * CHUNK
+    assert store.limiter.proven_bytes == chunks * CHUNK
 
 
 @pytest.mark.parametrize("cores", [2], indirect=True)
@@ -66,4 +66,4 @@ def test_many_cores_do_not_take_the_memory_of_a_copy(store, cores, chunks):
 def test_each_access_to_the_disk_has_memory_for_a_second_buffer(store, cores, backup_id, is_scan, chunks):
     reader = BackupReader.open(store, SITE, backup_id)
     list(map_chunks(lambda index, entry: False, enumerate(reader.entries()), reader, is_scan=is_scan))
-    assert store.line.proven_bytes == chunks * CHUNK
+    assert store.limiter.proven_bytes == chunks * CHUNK

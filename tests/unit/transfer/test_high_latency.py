@@ -15,7 +15,7 @@ import pytest
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.interface import Body
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.cli.bank.export import Export, iter_pieces
 from cinderbank.cli.bank_config.file import BankFile
@@ -50,8 +50,8 @@ class Distant(MemoryStore):
 
     def expect(self, together: int, proven_chunks: int, most: int | None = None) -> None:
         """The clock stands still, so the search stays at `proven_chunks`."""
-        self.line = RequestLimiter(most, clock=lambda: 0.0)
-        self.line.proven_bytes = proven_chunks * CHUNK
+        self.limiter = RequestLimiter(most, clock=lambda: 0.0)
+        self.limiter.proven_bytes = proven_chunks * CHUNK
         self._together, self._met, self.most_at_once = together, threading.Event(), 0
 
     @contextmanager
@@ -59,9 +59,9 @@ class Distant(MemoryStore):
         if "/chunks/" not in key:
             yield
             return
-        with self.line.request():
+        with self.limiter.request():
             with self._lock:
-                self.most_at_once = max(self.most_at_once, self.line.pace.running)
+                self.most_at_once = max(self.most_at_once, self.limiter.pace.running)
             if self.most_at_once >= self._together:
                 self._met.set()
             assert self._met.wait(60), f"only {self.most_at_once} requests came"
@@ -163,7 +163,7 @@ def test_requests_follow_the_search(
     store.expect(fewest, proven_chunks, cap)
     job(store, tmp_path)
     assert fewest <= store.most_at_once <= most
-    assert not store.line.watchers
+    assert not store.limiter.watchers
     assert not [each for each in threading.enumerate() if each.name.startswith("chunk-")]
 
 
@@ -206,7 +206,7 @@ def test_an_s3_store_tells_its_line_of_answers_and_of_slow_down_but_not_of_failu
     line = RequestLimiter()
     with (
         serving() as server,
-        closing(S3Store(server.location(), CREDENTIALS, Retries(sleep=lambda _: None), line=line)) as store,
+        closing(S3Store(server.location(), CREDENTIALS, Retries(sleep=lambda _: None), limiter=line)) as store,
     ):
         server.rules.append(on(error(500, "InternalError"), times=5))
         with pytest.raises(Unavailable):
@@ -226,7 +226,7 @@ def test_a_bank_file_caps_its_requests_and_those_of_its_jobs(tmp_path: Path) -> 
     path.write_text(f"{place}accessKeyIDFile: key\nsecretAccessKeyFile: key\nconcurrentRequests: 5")
     file = BankFile.read(path)
     with closing(file.store()) as store:
-        assert store.line.pace.most == file.for_job(bank_on(MemoryStore())).concurrent_requests == 5
+        assert store.limiter.pace.most == file.for_job(bank_on(MemoryStore())).concurrent_requests == 5
     path.write_text(f"{place}concurrentRequests: 0")
     with pytest.raises(InvalidSpec, match="concurrentRequests: Input should be greater than or equal to 1"):
         BankFile.read(path)

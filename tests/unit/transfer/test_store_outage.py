@@ -17,7 +17,7 @@ import pytest
 from cinderbank.bank.data.writer import BackupWriter
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.stores.config import BankConfig

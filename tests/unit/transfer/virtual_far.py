@@ -31,7 +31,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store import resources
 from cinderbank.bank.store.interface import Body, ListingRow, body_bytes
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.facts import MIB, Device
 from cinderbank.jobs import heap_trimming
@@ -60,12 +60,12 @@ class FarFiles(MemoryStore):
         super().__init__()
         self._folder = Path(folder)
         self._folder.mkdir()
-        self.line, self.is_far, self.most_requests, self._asked_at = RequestLimiter(), False, 0, 0.0
+        self.limiter, self.is_far, self.most_requests, self._asked_at = RequestLimiter(), False, 0, 0.0
 
     @contextmanager
     def _travelling(self, sent_bytes: int) -> Iterator[list[int]]:
-        with self.line.request(sent_bytes) as outcome:
-            self.most_requests, self._asked_at = max(self.most_requests, self.line.pace.running), time.monotonic()
+        with self.limiter.request(sent_bytes) as outcome:
+            self.most_requests, self._asked_at = max(self.most_requests, self.limiter.pace.running), time.monotonic()
             yield (received := [0])
             while self.is_far and (rest := self._asked_at + QUIET_SECONDS - time.monotonic()) > 0:
                 time.sleep(rest)
@@ -110,8 +110,8 @@ def main() -> None:
 
     def far(name: str, work: Callable[[], object]) -> None:
         for each in stores:
-            each.line, each.is_far = RequestLimiter(), True
-            each.line.proven_bytes = BUDGET_BYTES
+            each.limiter, each.is_far = RequestLimiter(), True
+            each.limiter.proven_bytes = BUDGET_BYTES
         work()
         stores[0].is_far, found[f"rss_mib after {name}"] = False, round(peak_rss_mib())
 

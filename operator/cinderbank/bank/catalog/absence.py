@@ -28,7 +28,7 @@ from cinderbank.bank.format.records import COMMIT_VOID
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, has_stale_listings, map_parallel, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, map_parallel, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 
@@ -82,7 +82,7 @@ class AbsenceProof:
                         yield key
 
         self._check_backups(dict.fromkeys(uncommitted_keys()))
-        if has_stale_listings(self.store):
+        if self.store.has_stale_listings():
             newest = dict.fromkeys(CommitKey(site, max(ids), volume_id) for volume_id, ids in stored)
             map_parallel(self._check_deleted_backup, newest, READERS)
         return found.volumes.values()

@@ -25,7 +25,7 @@ from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.object_lock.locks import LockSetting, lock_entire_backup, reliable_lock, with_lock
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.bank.store.versions import as_versioned, keeps_versions
+from cinderbank.bank.store.versions import as_versioned
 from cinderbank.errors import DataCorrupt, SourceGone, StoreFull
 from cinderbank.facts import BackupId, VolumeId
 
@@ -193,7 +193,7 @@ class HeartbeatWriter:
         """Write the heartbeat of a session or reader, at most once per interval. It is deleted with the intent, or by
         garbage collection. A full store raises no error, because running work must be able to finish there."""
         key, now = layout.heartbeat(site, session), self._monotonic_seconds()
-        pause_seconds = VERSIONED_HEARTBEAT_SECONDS if keeps_versions(self._store) else HEARTBEAT_SECONDS
+        pause_seconds = VERSIONED_HEARTBEAT_SECONDS if self._store.has_named_version else HEARTBEAT_SECONDS
         with self._lock:
             recent = {k: at for k, at in self._written_at.items() if now - at < pause_seconds}
             if key in recent:

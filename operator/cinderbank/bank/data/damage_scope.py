@@ -23,7 +23,7 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, DamageReport
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, map_parallel
+from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.facts import BackupId, VolumeId
 
 PARALLEL_BACKUPS = 4
@@ -62,7 +62,7 @@ class DamageWriter:
     def _sessions_of(self, site: str, volume_id: VolumeId) -> set[CommitKey]:
         """Return the keys at which this volume may have a manifest, committed or not."""
         sessions = state.sessions_of_volume(self.store, site, volume_id)
-        if has_stale_listings(self.store):
+        if self.store.has_stale_listings():
             # The intent of a new session may be listed before its manifest. It stays until that is listed for sure.
             intents = (session for session, _ in state.list_intents(self.store, site))
             sessions.update(BackupId(each) for each in intents if layout.is_backup_id(each))

@@ -29,7 +29,7 @@ from cinderbank.bank.metadata.damage_reports import Damage, known_damage
 from cinderbank.bank.metadata.inventory import read_deletion_records
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
@@ -100,7 +100,7 @@ def open_base(
         if (manifest.geometry.chunk_bytes, manifest.hash_key) != required:
             return None
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
-        listing = ChunkListing(store, reads_all_headers=has_stale_listings(store))
+        listing = ChunkListing(store, reads_all_headers=store.has_stale_listings())
         listing.prefetch(manifest.sessions)
         return BaseBackup(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
     except UNREADABLE_ERRORS as error:

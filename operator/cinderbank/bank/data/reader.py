@@ -24,14 +24,7 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    ARCHIVED_REASON,
-    Buffer,
-    DataWithheld,
-    ObjectStore,
-    OutOfTime,
-    first_versions,
-)
+from cinderbank.bank.store.interface import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime
 from cinderbank.bank.store.parallel import ChunkPool, limiters_of
 from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
@@ -102,7 +95,7 @@ class BackupReader:
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
         self.lines = limiters_of(store)
-        originals = first_versions(store)
+        originals = store.originals
         self._originals_reader = None if originals is None else BackupReader(originals, site, manifest, keys)
         self._decoders = compute_slots(self.geometry.chunk_bytes, MAX_DECODING_BYTES)
         self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()

@@ -51,7 +51,6 @@ from cinderbank.bank.store.interface import (
     ObjectStore,
     batched,
     body_bytes,
-    has_stale_listings,
     map_parallel,
 )
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone
@@ -311,7 +310,7 @@ class BackupWriter:
 
     def _find_lost(self, attempt: int, unlisted: list[int]) -> list[int]:
         """Return those of the unlisted chunks that do not exist. A stale listing is no proof of that."""
-        if not unlisted or not has_stale_listings(self._store):
+        if not unlisted or not self._store.has_stale_listings():
             return unlisted
         sizes = map_parallel(self._store.head, (layout.chunk(*self.session, attempt, each) for each in unlisted))
         return [number for number, size in zip(unlisted, sizes, strict=True) if size is None]

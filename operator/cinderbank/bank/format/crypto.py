@@ -21,7 +21,6 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cryptography.exceptions import InvalidTag
@@ -37,10 +36,9 @@ from cinderbank.bank.store.interface import (
     ObjectStore,
     batched,
     delete_or_raise,
-    has_stale_listings,
 )
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.text_files import decode_text
+from cinderbank.text_files import ENCODING_PROBLEM, decode_text
 
 KEY_BYTES = 32
 NONCE_BYTES = 12
@@ -145,15 +143,9 @@ MAX_KEY_OBJECTS = 100_000
 
 
 def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
-    """Parse a key from a file or a Secret, which `where` names: 32 raw bytes, or base64 of them. Raises InvalidSpec
-    (BankKeyInvalid), also for 32 printable characters: a password is not a key."""
-    if len(content) == KEY_BYTES:
-        secret = content
-    else:
-        try:
-            secret = base64.b64decode(content.strip(), validate=True)
-        except ValueError:
-            secret = b""
+    """Parse a key from a file or a Secret, which `where` names: 32 raw bytes, or a text with them in base64 or hex.
+    Raises InvalidSpec (BankKeyInvalid), also for 32 printable characters: a password is not a key."""
+    secret = content if len(content) == KEY_BYTES else _key_in_text(content, where)
     problem = ""
     if len(secret) != KEY_BYTES:
         problem = f"is neither 32 bytes nor base64 of 32 bytes: {_describe_invalid_key(content, secret)}"
@@ -168,29 +160,31 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
     return KeyEncryptionKey(secret)
 
 
+def _key_in_text(content: bytes, where: str) -> bytes:
+    """Return the bytes that a text spells in hex or base64. They are empty if it is neither."""
+    try:
+        text = "".join(decode_text(content, where).split())
+        if re.fullmatch(f"[0-9a-fA-F]{{{2 * KEY_BYTES}}}", text):
+            return bytes.fromhex(text)
+        return base64.b64decode(text, validate=True)
+    except (InvalidSpec, ValueError):
+        return b""
+
+
 def _describe_invalid_key(content: bytes, decoded: bytes) -> str:
-    text = content.strip()
-    if not text:
-        return "it is empty"
-    if text.startswith(b"-----BEGIN"):
-        return "it is a PEM file, such as a certificate or a private key"
-    if re.fullmatch(b"[0-9a-fA-F]{64}", text):
-        return "it is in hexadecimal; store it in base64"
-    if re.fullmatch(rb"[A-Za-z0-9+/]{43}=\s*", decoded):
-        return "it is encoded in base64 twice"
     if len(content.removesuffix(b"\n").removesuffix(b"\r")) == KEY_BYTES:
         return "it has 32 bytes and a line break"
+    try:
+        text = decode_text(content, "the key").strip()
+    except InvalidSpec:
+        return f"it has {len(content)} bytes, and {ENCODING_PROBLEM}"
+    if not text:
+        return "it is empty"
+    if text.startswith("-----BEGIN"):
+        return "it is a PEM file, such as a certificate or a private key"
+    if re.fullmatch(rb"[A-Za-z0-9+/]{43}=\s*", decoded):
+        return "it is encoded in base64 twice"
     return f"it is base64 of {len(decoded)} bytes" if decoded else "it is not valid base64, or is cut off"
-
-
-def parse_kek_file(content: bytes, where: str) -> KeyEncryptionKey:
-    """Parse a key like `parse_kek`, but also accept hex, and a file that an editor has saved again."""
-    if len(content) != KEY_BYTES:
-        with suppress(InvalidSpec):
-            text = "".join(decode_text(content, where).split())
-            is_hex = re.fullmatch(f"[0-9a-fA-F]{{{2 * KEY_BYTES}}}", text)
-            content = base64.b64encode(bytes.fromhex(text)) if is_hex else text.encode()
-    return parse_kek(content, where)
 
 
 def encode_kek(kek: KeyEncryptionKey) -> bytes:
@@ -390,7 +384,7 @@ def undo_retired_wraps(store: ObjectStore, put: Iterable[str]) -> frozenset[str]
 
 
 def _has_unlisted_marker(store: ObjectStore, kek_id: str) -> bool:
-    return has_stale_listings(store) and redundancy.exists(store, layout.retired_key(kek_id))
+    return store.has_stale_listings() and redundancy.exists(store, layout.retired_key(kek_id))
 
 
 def format_kek_ids(kek_ids: Iterable[str]) -> str:

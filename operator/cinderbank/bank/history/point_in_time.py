@@ -12,7 +12,6 @@ from __future__ import annotations
 import threading
 from abc import ABC, abstractmethod
 from bisect import bisect_left
-from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -20,6 +19,8 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property, lru_cache
 from itertools import islice
 from operator import attrgetter
+
+from cachetools import LRUCache
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.listing import begun_at
@@ -36,7 +37,6 @@ from cinderbank.bank.store.versions import (
     Version,
     VersionedStore,
     folder_of,
-    locking_changes_mtime,
     oldest_version,
     require_versions,
     versions_by_key,
@@ -68,14 +68,17 @@ class _VersionPage:
     versions: list[Version]
 
 
+def _count_versions(pages: list[_VersionPage]) -> int:
+    return sum(len(each.versions) + 1 for each in pages)
+
+
 class VersionView(ForwardingStore, ABC):
     """A read-only `ObjectStore` that shows the version of each key that `choose` selects. Thread-safe."""
 
     def __init__(self, store: VersionedStore) -> None:
         super().__init__(store)
-        self._pages: OrderedDict[str, list[_VersionPage]] = OrderedDict()
+        self._pages: LRUCache[str, list[_VersionPage]] = LRUCache(MAX_CACHED_VERSIONS, _count_versions)
         """The last two pages of each chunk folder, because reads are not quite in order."""
-        self._cached_count = 0
         self._lock = threading.RLock()
 
     @abstractmethod
@@ -94,15 +97,12 @@ class VersionView(ForwardingStore, ABC):
     def _chunk_version(self, key: str) -> Version | None:
         folder = folder_of(key)
         with self._lock:  # also while it lists: the other threads wait for the same page
-            pages = self._pages.pop(folder, [])
-            self._pages[folder] = pages
+            pages = self._pages.get(folder, [])
             page = next((it for it in pages if it.first <= key and (it.last is None or key <= it.last)), None)
             if page is None:
                 page = self._list_page(folder, key)
-                self._cached_count += len(page.versions) + 1 - sum(len(each.versions) + 1 for each in pages[1:])
-                pages[:] = [page, *pages[:1]]
-                while self._cached_count > MAX_CACHED_VERSIONS:
-                    self._cached_count -= sum(len(each.versions) + 1 for each in self._pages.popitem(last=False)[1])
+                with suppress(ValueError):  # these pages alone are larger than the cache
+                    self._pages[folder] = [page, *pages[:1]]
         position = bisect_left(page.versions, key, key=attrgetter("key"))
         return page.versions[position] if position < len(page.versions) and page.versions[position].key == key else None
 
@@ -189,12 +189,7 @@ class FirstVersionView(VersionView):
         if self._header_times is None:
             return False
         written, created = self._header_times
-        return (
-            locking_changes_mtime(self.inner)
-            or written > at
-            or created is None
-            or written > created + MAX_S3_CLOCK_SKEW
-        )
+        return self.inner.moves_times or written > at or created is None or written > created + MAX_S3_CLOCK_SKEW
 
     def seal_of(self, version: Version) -> CommitRecord | None:
         """Read a version of a commit record; None if it is unreadable."""
@@ -224,7 +219,7 @@ class PointInTimeStore(VersionView):
                 f"at: {format_time(at)} is in the future; give a time before the damage, in UTC or with a time zone"
             )
         self.at = at
-        self.originals = FirstVersionView(store)
+        self.originals: FirstVersionView = FirstVersionView(store)
         self._was_committed = lru_cache(maxsize=4096)(self._check_committed)
 
     def where(self) -> str:

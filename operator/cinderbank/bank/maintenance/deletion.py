@@ -48,7 +48,6 @@ from cinderbank.bank.store.interface import (
     ObjectStore,
     batched,
     delete_or_raise,
-    has_stale_listings,
     is_empty,
     map_parallel,
 )
@@ -320,7 +319,7 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
     try:
         is_recorded = _ensure_tombstone(store, key)
     except StoreFull as error:
-        if has_stale_listings(store):
+        if store.has_stale_listings():
             # Only the age of a tombstone could show that all backups that are based on this one are listed (S1).
             raise _full_and_stale_error(store, backup_id) from error
         # A full store accepts no new pin either, and without a commit record this is neither a backup nor a base.
@@ -333,7 +332,7 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
     try:
         if not is_recorded:
             write_deletion_record(store, site, volume_id, backup_id)
-        if has_stale_listings(store):
+        if store.has_stale_listings():
             # The record may omit a new backup that reuses chunks of this one (S1).
             return True
         return _free_space(store, key, keys, is_record_new=not is_recorded)

@@ -33,16 +33,7 @@ from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.consistency import MAX_LISTING_LAG, MAX_PLANNING_TIME, SETTLING_TIME
-from cinderbank.bank.store.interface import (
-    ObjectStore,
-    has_stale_listings,
-    is_empty,
-    is_older,
-    map_parallel,
-    probe_clock,
-    read_server_time,
-    run_parallel,
-)
+from cinderbank.bank.store.interface import ObjectStore, is_empty, is_older, map_parallel, probe_clock, run_parallel
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
@@ -172,7 +163,7 @@ class GarbageCollector:
 
     @cached_property
     def _has_stale_listings(self) -> bool:
-        return has_stale_listings(self._store)
+        return self._store.has_stale_listings()
 
     def collect(self) -> None:
         """Run all steps and fill `report`. Raises Unsupported for a newer format, and InvalidSpec for a missing key."""
@@ -268,7 +259,7 @@ class GarbageCollector:
             self._conditional_put = False
             if self._has_stale_listings:
                 # Here only old deletions free anything, so the store could never recover without a clock.
-                self._now = read_server_time(self._store) or self._now
+                self._now = self._store.read_server_time() or self._now
 
     def _require_recent_plan(self) -> None:
         """Raise Unavailable if the plan is weeks old. Since then a deleted session may have lost its tombstone and been

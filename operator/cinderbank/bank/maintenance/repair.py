@@ -64,7 +64,6 @@ from cinderbank.bank.store.interface import (
     MAX_CONTROL_BYTES,
     DataWithheld,
     ObjectStore,
-    has_stale_listings,
     is_older,
     map_parallel,
     run_parallel,
@@ -507,7 +506,7 @@ class Repair:
 
     def _has_unlisted_marker(self, key: CommitKey) -> bool:
         """Return True if the session has begun or was deleted so recently that the listings do not show it."""
-        if not has_stale_listings(self._store):
+        if not self._store.has_stale_listings():
             return False
         has_unlisted_intent = not self._known.is_open(key.session) and state.is_running(self._store, key)
         return has_unlisted_intent or state.has_tombstone(self._store, *key.session)
@@ -553,7 +552,7 @@ class Repair:
 
     def _stale_listing_problem(self, key: CommitKey, manifest: Manifest) -> str:
         """Return why only current listings could show whether the session may be committed (S6); else ""."""
-        if not has_stale_listings(self._store):
+        if not self._store.has_stale_listings():
             return ""
         if any(state.has_tombstone(self._store, *base) for base in manifest.sessions[1:]):
             risk = "a garbage collection may be deleting the chunks that it shares with a deleted backup"
@@ -645,7 +644,7 @@ class Repair:
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}
-        if has_stale_listings(self._store) and any(self._has_own_record(volume, each) for each in sorted(lost)):
+        if self._store.has_stale_listings() and any(self._has_own_record(volume, each) for each in sorted(lost)):
             return  # that record is only unlisted, and it has replaced the earlier ones
         lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
         if not lost:

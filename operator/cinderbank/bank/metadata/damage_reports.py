@@ -23,7 +23,7 @@ from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.recent_reports import add_recent, read_recent
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, is_empty
+from cinderbank.bank.store.interface import ObjectStore, is_empty
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
@@ -422,7 +422,7 @@ class DamageLog:
 
     def _deleted_damage(self, store: ObjectStore, unseen: Damage) -> Damage:
         """Return the part of `unseen` (damage that no backup needs any more) whose objects have been deleted."""
-        if has_stale_listings(store):
+        if store.has_stale_listings():
             # A session that the check has not seen may only be unlisted.
             unseen = unseen.of(lambda session: not _may_be_backup(store, session))
         gone = Damage()

@@ -30,7 +30,7 @@ from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.first_format import is_voided
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, map_parallel
+from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
@@ -53,7 +53,7 @@ def make_deletion_record(
         sessions |= state.sessions_of_volume(store, site, volume_id)
         if _has_new_tombstone(store, site, volume_id, tombstones):
             continue
-        if has_stale_listings(store):
+        if store.has_stale_listings():
             # A repeated deletion overwrites its own record, so it must include that one even if it is not listed.
             older |= _read_own_records(store, site, volume_id, deleted)
             members = sessions.union(*(each.live for each in older.values()))
@@ -126,7 +126,7 @@ def read_record(store: ObjectStore, name: str) -> DeletionRecord | None:
 
 def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
-    if has_stale_listings(store):
+    if store.has_stale_listings():
         # Two listings may differ for a week, so no retry would help. Garbage collection corrects the record.
         return False
 
@@ -245,7 +245,7 @@ def group_by_volume(store: ObjectStore, known: BankInventory) -> tuple[dict[Volu
         if marker is None:
             with suppress(DataCorrupt):
                 marker = state.read_tombstone(store, *session)
-        if marker is None and has_stale_listings(store):
+        if marker is None and store.has_stale_listings():
             with suppress(DataCorrupt):
                 marker = state.read_stored_intent(store, *session)
         if marker is not None and marker.volume_id is not None:

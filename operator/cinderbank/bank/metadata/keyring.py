@@ -33,7 +33,7 @@ from cinderbank.bank.format.crypto import (
     key_missing_error,
     list_keys,
     mark_spent,
-    parse_kek_file,
+    parse_kek,
     put_wrapped,
     undo_retired_wraps,
     unwrap,
@@ -41,7 +41,7 @@ from cinderbank.bank.format.crypto import (
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.consistency import require_current_listings
-from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or_raise, first_versions
+from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or_raise
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
 
 KEY_ROTATION_SECONDS = 90 * 24 * 3600
@@ -95,7 +95,7 @@ class Keyring:
         first versions. If a wrapped key fails to open and no other one works, raises DataWithheld or InvalidSpec."""
         damage: CinderbankError | None = None
         sources: list[tuple[ObjectStore, str | None]] = [(self.store, self.bank_id)]
-        if (originals := first_versions(self.store)) is not None:
+        if (originals := self.store.originals) is not None:
             sources.append((originals, None))  # bank.json of that time may be an attacker's
         for (store, bank_id), kek in product(sources, self.keks):
             try:
@@ -309,7 +309,7 @@ def check_keys(store: ObjectStore, keys: Keyring | None, remembered: str | None 
     try:
         return _check_current_keys(store, keys, remembered)
     except (InvalidSpec, DataCorrupt) as error:
-        if (originals := first_versions(store)) is not None:
+        if (originals := store.originals) is not None:
             if keys is None:
                 raise InvalidSpec(f"{error.message}. {PLANTED_KEY_HINT}", reason=error.reason) from error
             listing = list_keys(store)
@@ -539,7 +539,7 @@ def read_key_file(path: Path) -> KeyEncryptionKey:
             content = file.read(MAX_KEY_FILE_BYTES)
     except OSError as error:
         raise _file_error(path, "read", error) from error
-    return parse_kek_file(content, f"key file {path}")
+    return parse_kek(content, f"key file {path}")
 
 
 def _file_error(path: Path, verb: str, error: OSError) -> InvalidSpec:

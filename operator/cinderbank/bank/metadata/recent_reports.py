@@ -12,7 +12,7 @@ import logging
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, has_stale_listings
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore
 from cinderbank.errors import DataCorrupt, Forbidden, StoreFull, Unsupported
 
 log = logging.getLogger(__name__)
@@ -23,7 +23,7 @@ _MAX_REPORTS = 64
 
 def read_recent(store: ObjectStore) -> list[str]:
     """Return the keys of the reports that a listing may omit. Some may have been deleted since."""
-    if not has_stale_listings(store):
+    if not store.has_stale_listings():
         return []
     name = layout.recent_scrubs()
     try:
@@ -37,7 +37,7 @@ def read_recent(store: ObjectStore) -> list[str]:
 
 def add_recent(store: ObjectStore, key: str) -> None:
     """Add a report that was just written. Idempotent."""
-    if not has_stale_listings(store):
+    if not store.has_stale_listings():
         return
     others = [each for each in read_recent(store) if each != key and redundancy.exists(store, each)]
     try:

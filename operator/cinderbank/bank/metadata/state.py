@@ -23,7 +23,6 @@ from cinderbank.bank.store.interface import (
     ListingRow,
     ObjectStore,
     delete_or_raise,
-    has_stale_listings,
     is_empty,
 )
 from cinderbank.bank.store.versions import HISTORY_ADVICE
@@ -113,7 +112,7 @@ def end_intent(store: ObjectStore, key: CommitKey) -> None:
     Where listings can be stale, the intent may be the only object of the session that they show, and it is the only one
     that can be read without knowing the volume. So it is closed there, and garbage collection deletes it later (S2).
     """
-    if not has_stale_listings(store):
+    if not store.has_stale_listings():
         delete_intent(store, *key.session)
         return
     name = layout.intent(*key.session)
@@ -132,7 +131,7 @@ def _may_be_open(store: ObjectStore, key: CommitKey) -> bool:
 
 def is_running(store: ObjectStore, key: CommitKey) -> bool:
     """Return True if the session has an intent that is not closed."""
-    if has_stale_listings(store):
+    if store.has_stale_listings():
         return _may_be_open(store, key)
     return store.head(layout.intent(*key.session)) is not None
 
@@ -172,7 +171,7 @@ def find_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey 
             raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} commit records")
         if found:
             return found.pop()
-    return _find_unlisted_commit_key(store, site, backup_id) if has_stale_listings(store) else None
+    return _find_unlisted_commit_key(store, site, backup_id) if store.has_stale_listings() else None
 
 
 def _find_unlisted_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey | None:
@@ -411,7 +410,7 @@ def list_unfinished(store: ObjectStore, site: str) -> list[str]:
     """Return the sessions and readers of a site that may be running. Where the backups of a whole week keep their
     closed intents, these are left out by their listed commit records and tombstones, which saves reading them."""
     sessions = [session for session, _ in list_intents(store, site)]
-    if not sessions or not has_stale_listings(store):
+    if not sessions or not store.has_stale_listings():
         return sessions
     # Only a committed backup has the second copy.
     prefix = layout.second_copy(layout.folder(site, "seals"))

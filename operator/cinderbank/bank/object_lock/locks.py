@@ -51,7 +51,6 @@ from cinderbank.bank.store.versions import (
     as_versioned,
     folder_of,
     has_same_bytes,
-    keeps_versions,
     locked_versions,
     oldest_version,
     versions_by_key,
@@ -127,10 +126,10 @@ class KeyLockingStore(ForwardingStore):
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         name = layout.first_copy(key)
         is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(join_body(body), name).reads_only
-        if self._lock is None and not keeps_versions(self.inner):
+        if self._lock is None and not self.inner.has_named_version:
             # Every object read so far may predate the bucket's versioning, which then shows only in a PUT response.
             is_stored = self.inner.put(key, body, if_absent)
-            if not (is_stored and is_added and keeps_versions(self.inner)):
+            if not (is_stored and is_added and self.inner.has_named_version):
                 return is_stored
             if_absent = False
         own = [self._lock.of_shared(self._now())] if self._lock else []

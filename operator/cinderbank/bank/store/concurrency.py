@@ -1,5 +1,5 @@
 """The upper bounds for the requests and chunks in flight to a store. `bank.store.window` searches within them, and
-`bank.store.parallel` acts on both.
+`bank.store.limiter` and `bank.store.parallel` act on both.
 
     throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
     the store   SlowDown halves the requests

@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from cinderbank.bank.store.interface import ListingRow, ObjectStore, has_stale_listings, is_older, peek
+from cinderbank.bank.store.interface import ListingRow, ObjectStore, is_older, peek
 from cinderbank.errors import Unsupported
 
 MAX_LISTING_LAG = timedelta(days=7)
@@ -33,7 +33,7 @@ class ListingConsistency(StrEnum):
 
 def require_current_listings(store: ObjectStore, risk: str) -> None:
     """Raise Unsupported (BankNotConsistent) if listings can be stale. `risk` says what is refused, and why."""
-    if has_stale_listings(store):
+    if store.has_stale_listings():
         raise Unsupported(describe_refusal(store, risk), reason="BankNotConsistent")
 
 

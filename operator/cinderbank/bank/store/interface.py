@@ -27,6 +27,7 @@ from itertools import chain, islice
 from typing import Protocol, TypeVar, runtime_checkable
 
 from cinderbank.bank import layout
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unavailable
 
 T = TypeVar("T")
@@ -94,7 +95,17 @@ class DataWithheld(DataCorrupt):
 
 
 class ObjectStore(Protocol):
-    """One flat namespace of objects, such as a prefix of an S3 bucket."""
+    """One flat namespace of objects, such as a prefix of an S3 bucket. A store inherits the abilities that it lacks."""
+
+    limiter: RequestLimiter | None = None
+    """Limits and measures the requests. A directory has none."""
+    originals: ObjectStore | None = None
+    """Of a point-in-time view: the first version of each object. Chunks, index, keys and bank.json can be read from it
+    even if an attacker overwrote them before the commit."""
+    has_named_version: bool = False
+    """True once a response has contained a version id, which shows that each PUT is kept."""
+    is_swift: bool = False
+    """True once a listing has shown that the store is OpenStack Swift."""
 
     def where(self) -> str:
         """Return endpoint, bucket and prefix, for messages; contains no secret."""
@@ -118,6 +129,18 @@ class ObjectStore(Protocol):
         """Yield every object under the prefix; memory does not grow with their number. Objects come in the order of
         their keys; common prefixes may come after the objects of their page."""
 
+    def has_stale_listings(self) -> bool:
+        """Return True if listings can lag behind the objects (`bank.store.consistency`). May send a request to find out.
+        It has no default, because deletions rely on it: a wrapper must forward it."""
+
+    def read_server_time(self) -> datetime | None:
+        """Return the store's time without writing to it; None if it does not tell."""
+        return None
+
+    def with_short_retries(self) -> ObjectStore:
+        """Return the same store for requests that may fail: it gives up sooner, if it retries at all."""
+        return self
+
 
 @runtime_checkable
 class PeekingStore(Protocol):
@@ -131,32 +154,6 @@ def peek(store: ObjectStore, row: ListingRow, count_bytes: int) -> PeekResult | 
         return store.peek(row, count_bytes)
     body = store.get(row.key, row.size_bytes)
     return None if body is None else PeekResult(body[:count_bytes])
-
-
-def first_versions(store: ObjectStore) -> ObjectStore | None:
-    """Return a store with the first version of each object if `store` is a point-in-time view, else None. Chunks,
-    index, keys and bank.json can be read from it even if an attacker overwrote them before the commit."""
-    found: ObjectStore | None = getattr(store, "originals", None)
-    return found
-
-
-def has_stale_listings(store: ObjectStore) -> bool:
-    """Return True if the store's listings can lag behind its objects (`bank.store.consistency`). Such a store has a
-    method of this name, which may send a request to find out. A wrapper of a store must forward it."""
-    ask: Callable[[], bool] | None = getattr(store, "has_stale_listings", None)
-    return ask is not None and ask()
-
-
-def read_server_time(store: ObjectStore) -> datetime | None:
-    """Return the store's time without writing to it; None if it does not tell."""
-    ask: Callable[[], datetime | None] | None = getattr(store, "read_server_time", None)
-    return None if ask is None else ask()
-
-
-def with_short_retries(store: ObjectStore) -> ObjectStore:
-    """Return the same store for requests that may fail: it gives up sooner, if it retries at all."""
-    shorten: Callable[[], ObjectStore] | None = getattr(store, "with_short_retries", None)
-    return store if shorten is None else shorten()
 
 
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:
@@ -234,12 +231,12 @@ class OutOfTime(Unavailable):
     default_reason = "BankTooSlow"
 
 
-class TimedStore:
+class TimedStore(ObjectStore):
     """Wraps a store: reads and listings raise OutOfTime once `seconds` have passed since this object was created."""
 
     def __init__(self, store: ObjectStore, now: Callable[[], datetime], seconds: float) -> None:
         self._store = store
-        self.originals = first_versions(store)
+        self.originals = store.originals
         self._now = now
         self._seconds = seconds
         self._ends_at = now() + timedelta(seconds=seconds)
@@ -255,7 +252,7 @@ class TimedStore:
         return self._store.where()
 
     def has_stale_listings(self) -> bool:
-        return has_stale_listings(self._store)
+        return self._store.has_stale_listings()
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         self._check_deadline()
@@ -290,10 +287,10 @@ def is_older(moment: datetime | None, age: timedelta, now: datetime) -> bool:
 def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
     """Write an object and return its time by the store's clock. Raises Unavailable if the store lists none."""
     store.put(key, body)
-    if has_stale_listings(store):
+    if store.has_stale_listings():
         found = peek(store, ListingRow(key, len(body)), 1)
         written_at = found.last_modified if found else None
-        if moment := written_at or read_server_time(store):
+        if moment := written_at or store.read_server_time():
             return moment
     for row in store.list_keys(key):
         if row.key == key and row.last_modified is not None:

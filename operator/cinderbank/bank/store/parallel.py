@@ -8,13 +8,12 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from typing import ParamSpec, TypeVar
 
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, ObjectStore
-from cinderbank.bank.store.resources import max_requests
+from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.store.window import open_window, record_chunk
 
 P = ParamSpec("P")
@@ -25,79 +24,9 @@ MAX_PENDING_RESULTS = 1024
 """Limits the results that wait to be yielded in order. It includes holes, which occupy no slot in a pool."""
 
 
-@dataclass(slots=True)
-class RequestOutcome:
-    """The result of a request, which its sender fills in. The limiter measures latency and throughput if
-    `received_bytes` is set (None means failure), and halves its limit if `is_slow_down` is."""
-
-    received_bytes: int | None = None
-    is_slow_down: bool = False
-
-
-class RequestLimiter:
-    """Measures the requests to one store, and limits how many run at once. `pace` is its state. Thread-safe."""
-
-    def __init__(
-        self,
-        most: int | None = None,
-        bandwidth_bytes_per_second: int | None = None,
-        clock: Callable[[], float] = time.monotonic,
-    ) -> None:
-        self.pace = concurrency.initial_state(most or max_requests(), bandwidth_bytes_per_second)
-        self.watchers: list[Callable[[], None]] = []
-        """Called after each change of `pace`, without a lock."""
-        self.proven_bytes = 0
-        """The size of the chunks in flight that the last pool has found useful. The next one starts with it."""
-        self.clock = clock
-        self._downloads = 0
-        self._changed = threading.Condition()
-
-    @contextmanager
-    def request(self, sent_bytes: int = 0) -> Iterator[RequestOutcome]:
-        """Wait until a request may be sent, and count it during the block. Blocks must not be nested."""
-        with self._changed:
-            self._changed.wait_for(lambda: concurrency.may_begin(self.pace, sent_bytes))
-            began_at = self.clock()
-            self.pace = concurrency.record_start(self.pace, began_at, sent_bytes)
-            at_once = self.pace.running
-        outcome = RequestOutcome()
-        try:
-            self._notify_watchers()
-            yield outcome
-        finally:
-            with self._changed:
-                now = self.clock()
-                state = self.pace
-                if outcome.is_slow_down:
-                    state = concurrency.record_slow_down(state, now, began_at, max(at_once, state.running))
-                state = concurrency.record_end(state, now, sent_bytes)
-                if outcome.received_bytes is not None:
-                    state = concurrency.record_success(state, now - began_at, sent_bytes + outcome.received_bytes)
-                self.pace = state
-                self._changed.notify_all()
-            self._notify_watchers()
-
-    @contextmanager
-    def download_slot(self, chunk_bytes: int) -> Iterator[None]:
-        """Wait until another chunk may be downloaded. It is for a pool that does not have this store in `sources`."""
-        with self._changed:
-            self._changed.wait_for(lambda: self._downloads < concurrency.max_downloads(self.pace, chunk_bytes))
-            self._downloads += 1
-        try:
-            yield
-        finally:
-            with self._changed:
-                self._downloads -= 1
-                self._changed.notify_all()
-
-    def _notify_watchers(self) -> None:
-        for watcher in tuple(self.watchers):
-            watcher()
-
-
 def limiters_of(*stores: ObjectStore) -> list[RequestLimiter]:
     """Return the request limiters of these stores. A directory has none."""
-    return [limiter for store in stores if isinstance(limiter := getattr(store, "line", None), RequestLimiter)]
+    return [store.limiter for store in stores if store.limiter is not None]
 
 
 @contextmanager

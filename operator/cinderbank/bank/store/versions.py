@@ -10,15 +10,7 @@ from itertools import groupby, islice, takewhile
 from operator import attrgetter
 from typing import Protocol, runtime_checkable
 
-from cinderbank.bank.store.interface import (
-    Body,
-    DeleteFailure,
-    ListingRow,
-    ObjectStore,
-    PeekResult,
-    has_stale_listings,
-    peek,
-)
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, peek
 from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
@@ -88,6 +80,13 @@ class Version:
 class VersionedStore(ObjectStore, Protocol):
     """An ObjectStore whose bucket may keep versions. Each method also raises Unsupported where the store lacks it."""
 
+    moves_times: bool = False
+    """True once a version listing has identified a store that resets `last_modified` when it extends a lock."""
+
+    def is_unversioned(self) -> bool:
+        """Return True only if the store reports that versioning was never turned on for the bucket."""
+        return False
+
     def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
         """Yield the versions and delete markers below the prefix in the order of their keys, and those of one key newest
         first. Memory does not grow with their number."""
@@ -120,16 +119,6 @@ def as_versioned(store: ObjectStore) -> VersionedStore:
             reason="BankFeatureMissing",
         )
     return store
-
-
-def keeps_versions(store: ObjectStore) -> bool:
-    """Return True once a response of the store has contained a version id, which shows that each PUT is kept."""
-    return bool(getattr(store, "has_named_version", False))
-
-
-def locking_changes_mtime(store: ObjectStore) -> bool:
-    """Return True once a version listing has identified a store that resets `last_modified` when it extends a lock."""
-    return bool(getattr(store, "moves_times", False))
 
 
 def versions_by_key(
@@ -178,7 +167,7 @@ def has_locked_duplicate(store: VersionedStore, version: Version, wanted: LockRe
 def require_versions(store: VersionedStore) -> None:
     """Raise Unsupported (BankHasNoVersions) if the store reports that the bucket has never been versioned. A
     point-in-time view of it would silently omit every deleted object."""
-    if getattr(store, "is_unversioned", bool)():
+    if store.is_unversioned():
         raise Unsupported(
             f"the bucket of {store.where()} is not versioned, so it has no point-in-time view. `cinderbank bank check`"
             " without `at` shows what is left; the rest can come only from a copy in another bank",
@@ -206,18 +195,18 @@ def versions_of_keys(store: VersionedStore, keys: Iterable[str]) -> Iterator[tup
             yield current if current is not None and current[0] == key else (key, iter(()))
 
 
-class ForwardingStore:
+class ForwardingStore(ObjectStore):
     """An `ObjectStore` that forwards every request to `inner`, for subclasses that override some of them."""
 
     def __init__(self, store: VersionedStore) -> None:
         self.inner = store
-        self.line = getattr(store, "line", None)
+        self.limiter = store.limiter
 
     def where(self) -> str:
         return self.inner.where()
 
     def has_stale_listings(self) -> bool:
-        return has_stale_listings(self.inner)
+        return self.inner.has_stale_listings()
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         return self.inner.get(key, max_bytes)

@@ -36,13 +36,7 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    ARCHIVED_REASON,
-    DataWithheld,
-    first_versions,
-    has_stale_listings,
-    run_parallel,
-)
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, run_parallel
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.bank.store.resources import max_pool_chunks, usable_cores
 from cinderbank.bank.verify.lock_check import LockCheck
@@ -332,11 +326,11 @@ class BackupCheck:
     def _exists_unlisted(self, stored: StoredObject) -> bool:
         """Return True if only a stale listing lacks the object. Restores skip a backup that is reported as damaged."""
         store = self._checker.bank.store
-        return has_stale_listings(store) and store.head(stored.key) is not None
+        return store.has_stale_listings() and store.head(stored.key) is not None
 
     def _has_first_version(self, stored: StoredObject) -> bool:
         """Return True if a point-in-time view has the object's first version. Then only a read can prove a loss."""
-        originals = first_versions(self._checker.bank.store)
+        originals = self._checker.bank.store.originals
         return originals is not None and originals.head(stored.key) is not None
 
     def _read_objects(self, entry: Entry, objects: Sequence[StoredObject]) -> ReadErrors:
@@ -510,7 +504,7 @@ class Checker:
         readers: Iterator[Future[BackupReader]],
         newest: Container[layout.CommitKey],
     ) -> None:
-        shared = SharedChunks(ChunkListing(self._store, reads_all_headers=has_stale_listings(self._store)))
+        shared = SharedChunks(ChunkListing(self._store, reads_all_headers=self._store.has_stale_listings()))
         broken, checked = Damage(), []
         self._prefetch(shared, (key.session for key in keys))
         for key, reader in zip(keys, readers, strict=False):

@@ -25,14 +25,7 @@ from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, HEADER_BYTES, max_
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.object_lock.locks import require_locking
 from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row
-from cinderbank.bank.store.interface import (
-    MAX_CONTROL_BYTES,
-    ObjectStore,
-    delete_on_exit,
-    delete_or_raise,
-    has_stale_listings,
-    touch,
-)
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_on_exit, delete_or_raise, touch
 from cinderbank.errors import Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 from cinderbank.time_format import format_time
@@ -68,7 +61,7 @@ def list_writers(store: ObjectStore, site: str) -> dict[str, datetime]:
         if not layout.is_uuid(writer):
             continue
         # A stale listing would make another cluster seem to have stopped, and its backups could then be deleted.
-        marker = confirm_row(store, row) if has_stale_listings(store) else row
+        marker = confirm_row(store, row) if store.has_stale_listings() else row
         if marker is not None and marker.last_modified is not None:
             found[writer] = marker.last_modified
     return found
@@ -133,7 +126,7 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
     with explain_denied_writes(bank):
         bank.open()
         found = None if bank.read_only else probe(bank.store, bank.site)
-        if found is not None and found.is_sufficient(expects_stale_listings=has_stale_listings(bank.store)):
+        if found is not None and found.is_sufficient(expects_stale_listings=bank.store.has_stale_listings()):
             _probe_full_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
             if bank.lock is not None:
                 require_locking(bank.store, bank.site, bank.lock, bank.now(), tries=True)
@@ -150,7 +143,7 @@ def validate_reads(bank: StoredBank, proven: StoreCapabilities | None) -> BankHe
 def _open_and_assess(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
     problems = () if proven is None else tuple(_describe_problems(bank.store, proven))
     bank.open()
-    return BankHealth(proven, problems, has_stale_listings(bank.store))
+    return BankHealth(proven, problems, bank.store.has_stale_listings())
 
 
 def _probe_listing(bank: StoredBank) -> None:
@@ -196,7 +189,7 @@ def require_consistent_store(bank: StoredBank) -> None:
         found = probe(bank.store, bank.site)
     except StoreFull:
         return
-    if not found.is_sufficient(expects_stale_listings=has_stale_listings(bank.store)):
+    if not found.is_sufficient(expects_stale_listings=bank.store.has_stale_listings()):
         raise Unsupported(_describe_problems(bank.store, found)[0], reason="BankNotConsistent")
 
 
@@ -205,7 +198,7 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
         message
         for passed, message in (
             (found.read_after_write, "an object just written cannot be read"),
-            (found.list_after_write or has_stale_listings(store), "an object just written is not listed"),
+            (found.list_after_write or store.has_stale_listings(), "an object just written is not listed"),
             (found.delete_visible, "an object just deleted still exists"),
         )
         if not passed
@@ -222,8 +215,8 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
             " discarded, but not ended by garbage collection, and an attempt that was presumed dead can make its own"
             " backup unreadable (docs/how-it-works.md#known-cases-of-data-loss)"
         )
-    is_swift = getattr(store, "is_swift", False)  # a healthy cluster passes every test
-    if has_stale_listings(store):
+    is_swift = store.is_swift  # a healthy cluster passes every test
+    if store.has_stale_listings():
         cause = "appears to be OpenStack Swift" if is_swift else "has listingConsistency: Eventual"
         problems.append(
             f"the store at {store.where()} {cause}, so its listings can be stale: garbage collection frees the space"
@@ -251,7 +244,7 @@ def probe(store: ObjectStore, site: str) -> StoreCapabilities:
         conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
         conditional = conditional and all(_is_create_atomic(store, key) for key in raced)
     deleted = store.get(first, MAX_CONTROL_BYTES) is None
-    if deleted and not has_stale_listings(store):
+    if deleted and not store.has_stale_listings():
         deleted = not any(it.key == first for it in store.list_keys(first))
     return StoreCapabilities(read, listed, deleted, conditional)
 

@@ -8,7 +8,6 @@ from typing import Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.salvage.lookup import FoundSession, begin_deletion, find_traces_anywhere
-from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, LISTINGS_ARE_CURRENT, SITE, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT, held_space_hint
@@ -49,7 +48,7 @@ def delete(arguments: BankDeleteOptions) -> int:
             for row, traces in found:
                 delete_until_done(bank, row["site"], row["backupID"], traces)
         hint = held_space_hint(bank.store) if arguments.yes else ""
-        if has_stale_listings(bank.store):
+        if bank.store.has_stale_listings():
             hint = DEFERRED_SPACE_HINT
     rows = [row for row, _ in found]
     if arguments.output == "json":

@@ -13,7 +13,7 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata.inventory import find_gc_blockers
 from cinderbank.bank.store.consistency import SETTLING_TIME
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.as_job import format_kept_volume
@@ -109,7 +109,7 @@ def held_space_hint(store: ObjectStore) -> str:
     held = " and ".join(f"{count} {noun}{'s' if count > 1 else ''}" for noun, count in counts.items() if count)
     if not held:
         return ""
-    if has_stale_listings(store):
+    if store.has_stale_listings():
         return (
             f"space is still held by {held}; if a command was killed, its pin ends after {SETTLING_TIME.days} days, and"
             " `cinderbank bank repair` shows after a day how to delete its unfinished backup"

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import add_kek, read_key_file
-from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.cli.bank.keys import keyring_or_new, print_key_result
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.bank_config.location import BankOptions
@@ -42,6 +41,6 @@ def key_add(arguments: KeyAddOptions) -> int:
         if arguments.dry_run:
             return print_key_result(arguments, {"key": new_key.id}, "key {key} would be added")
         fields = {"key": new_key.id, "dataKeys": add_kek(keyring_or_new(bank, new_key), new_key)}
-        if has_stale_listings(bank.store):
+        if bank.store.has_stale_listings():
             print("Warning: listings of this store can omit new data keys; repeat this in a week.", file=sys.stderr)
     return print_key_result(arguments, fields, "key {key} decrypts all {dataKeys} data keys")

@@ -12,7 +12,6 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import find_chunks
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import (
     LISTINGS_ARE_CURRENT,
@@ -110,7 +109,7 @@ def prune(arguments: PruneOptions) -> int:
             for backup_id in to_delete:
                 delete_until_done(bank, bank.site, backup_id)
                 formats.say(f"deleted {backup_id}")
-            if has_stale_listings(bank.store):
+            if bank.store.has_stale_listings():
                 formats.say(DEFERRED_SPACE_HINT)
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
@@ -173,7 +172,7 @@ def _plan_retention(
 ) -> Sequence[RetentionVerdict]:
     """Decide which backups to keep. For each volume that would lose a backup, check that the chunks of its newest good
     backup exist. If that is not confirmed, record the fault in `backups` and decide again."""
-    may_be_stale = has_stale_listings(bank.store)
+    may_be_stale = bank.store.has_stale_listings()
     verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now(), may_be_stale=may_be_stale)
     checked: set[str] = set()
     while True:
@@ -195,7 +194,7 @@ def _plan_retention(
 
 
 def _find_chunks(bank: StoredBank, backup_id: BackupId) -> ChunkPresence:
-    if has_stale_listings(bank.store):
+    if bank.store.has_stale_listings():
         # A lost chunk may still be listed. A request for each one does not fit into the time limit of a scan.
         with bank.reporting(bank.open_backup(bank.site, backup_id)) as reader:
             return find_chunks(reader, reads_all_headers=True)

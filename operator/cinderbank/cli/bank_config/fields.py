@@ -11,7 +11,6 @@ from cinderbank import user_yaml
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.user_credentials import aws_endpoint, find_store_settings, split_url
-from cinderbank.text_files import read_text
 
 MAX_FILE_BYTES = 64 * 1024
 _NUMBER_FIELDS = ("concurrentRequests", "readBackDays")
@@ -25,7 +24,7 @@ def read_file_fields(path: Path) -> Any:
     """Return the fields of a bank configuration file, or None if it is not a mapping. `prefix: 2026` is read as a
     string, a field without a value is omitted, and a single key file needs no list. Raises InvalidSpec."""
     try:
-        text = read_text(path, MAX_FILE_BYTES)
+        text = user_yaml.read_document(path, MAX_FILE_BYTES)
     except OSError as error:
         hint = ""
         if isinstance(error, FileNotFoundError) and "?" in path.name:

@@ -25,7 +25,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header, no_bank_error
 from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS, MAX_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek_file
+from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.state import StoredCommit, site_of, with_recovery_hint
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_locking
@@ -342,8 +342,7 @@ class BankFile(BaseModel):
     def keks(self) -> tuple[KeyEncryptionKey, ...]:
         """Read the key encryption keys from `keyFiles`. Raises InvalidSpec (BankKeyInvalid)."""
         return tuple(
-            parse_kek_file(self._read_file(name, "keyFiles"), f"{self._origin}: keyFiles: {name}")
-            for name in self.key_files
+            parse_kek(self._read_file(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
         )
 
     def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:

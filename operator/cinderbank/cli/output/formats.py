@@ -5,23 +5,23 @@ from __future__ import annotations
 import json
 import re
 import sys
-import time
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.output.sanitize import Verbatim, to_printable
 from cinderbank.time_format import format_time
+
+if TYPE_CHECKING:
+    from cinderbank.cli.output.terminal import TerminalBar
 
 JSON_VERSION = 1
 """The `version` in every JSON output. Within one version, fields are added and never changed."""
 
 ROWS_PER_BLOCK = 1000
 _SUFFIX = re.compile("(ID|At|Bytes)$")
-BAR_CHARACTERS = 30
-REDRAW_SECONDS = 0.2
 _HEADINGS = {
     "claim": "PVC",
     "sealed": "COMMITTED",
@@ -142,9 +142,11 @@ class ProgressBar:
     """A progress bar on stderr that is erased on exit. It prints nothing unless stderr is a terminal."""
 
     def __init__(self) -> None:
-        self._enabled = sys.stderr.isatty()
-        self._drawn_at = 0.0
-        self._length = 0
+        self._bar: TerminalBar | None = None
+        if sys.stderr.isatty():
+            from cinderbank.cli.output import terminal
+
+            self._bar = terminal.TerminalBar()
 
     def __enter__(self) -> ProgressBar:
         return self
@@ -153,19 +155,13 @@ class ProgressBar:
         self.clear()
 
     def tell(self, percent: float, text: str) -> None:
-        now = time.monotonic()
-        if not self._enabled or (now - self._drawn_at < REDRAW_SECONDS and percent < 100):
-            return
-        self._drawn_at = now
-        line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
-        print(Verbatim("\r" + clean(line).ljust(self._length)), end="", file=sys.stderr, flush=True)
-        self._length = len(line)
+        if self._bar:
+            self._bar.show(percent, text)
 
     def show_bytes(self, done: int, total: int) -> None:
         self.tell(100 * done / total, f"{format_binary_size(done)} of {format_binary_size(total)}")
 
     def clear(self) -> None:
         """Remove the bar; call it before anything else is printed."""
-        if self._length:
-            print(Verbatim("\r" + " " * self._length + "\r"), end="", file=sys.stderr, flush=True)
-            self._length = 0
+        if self._bar:
+            self._bar.clear()

@@ -20,7 +20,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import EXECUTOR_FACTORY, has_stale_listings, is_empty, map_parallel
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY, is_empty, map_parallel
 from cinderbank.bank.visible_bank import visibility_of
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.cached_store import CachedStore
@@ -196,7 +196,7 @@ class ClusterRestorePlanner:
                 notes.append(f"namespace {name}: the backups of an earlier owner of this name are not restored")
             if len(points) < len(found):
                 notes.append(f"namespace {name}: backups that name another namespace are ignored")
-            if has_stale_listings(store):
+            if store.has_stale_listings():
                 _require_listed_backups(bank, points, name)
                 notes.append(
                     f"namespace {name}: listings of this store can be stale; check that the plan has every PVC"

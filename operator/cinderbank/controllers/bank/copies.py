@@ -19,7 +19,7 @@ from cinderbank.bank.format.records import COMMIT_OK, COMMIT_VOID, TombstoneCaus
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.copy_ids import MAX_COPY_IDS, copy_ids
-from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, is_older
+from cinderbank.bank.store.interface import ObjectStore, is_older
 from cinderbank.controllers.bank.reconciler import (
     NEXT_STEP_SECONDS,
     NOT_STARTED,
@@ -85,7 +85,7 @@ def compare_banks(
     intact = copies.keys() - _damaged_backup_ids(target_store, site)
     listed = _list_backups(source_store, site, (COMMIT_OK, state.COMMIT_DAMAGED))
     missing = [key for key in listed if intact.isdisjoint(copy_ids(key.backup_id))]
-    may_be_stale = has_stale_listings(source_store)
+    may_be_stale = source_store.has_stale_listings()
     if may_be_stale:
         without_copy = {each for each in expected if intact.isdisjoint(copy_ids(each))}
         unlisted = without_copy - {key.backup_id for key in missing}

@@ -21,7 +21,6 @@ from cinderbank.bank.catalog.listing import BackupSizeCache, BankCounts, count_b
 from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.metadata.keyring import check_keys
 from cinderbank.bank.object_lock.locks import LockSetting
-from cinderbank.bank.store.versions import keeps_versions
 from cinderbank.bank.verify.store_check import (
     BankHealth,
     OtherWriters,
@@ -35,7 +34,7 @@ from cinderbank.cache import Cache
 from cinderbank.controllers.context.bandwidth import bandwidth_share
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
-from cinderbank.errors import InvalidSpec, StoreFull, prefix_errors
+from cinderbank.errors import InvalidSpec, StoreFull
 from cinderbank.facts import StoreCapabilities
 from cinderbank.kube.client import KubeSecrets
 from cinderbank.ports.visibility import Visibility
@@ -45,6 +44,7 @@ from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import WebIdentity
+from cinderbank.text_files import decode_text
 
 MAX_KEYS = 16
 """Maximum number of entries in the Secret that spec.encryption.keySecretRef names."""
@@ -184,7 +184,7 @@ class BankClients:
             if bank.read_only:
                 return health, OtherWriters(), None
             with explain_denied_writes(bank):
-                is_versioned = tested is not None and (bank.lock is not None or keeps_versions(opened.store))
+                is_versioned = tested is not None and (bank.lock is not None or opened.store.has_named_version)
                 return (
                     health,
                     register_writer(opened.store, spec.site, writer, bank.now() if is_versioned else None),
@@ -212,18 +212,18 @@ class BankClients:
         assert spec.s3.credentials_secret_ref is not None
         name = spec.s3.credentials_secret_ref.name
         secret = require_secret(self._secrets, namespace, name)
-        for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY):
-            if not secret.data.get(key, b"").strip():
+        # a Secret that was edited by hand often ends with a line feed
+        access_key, secret_key, token = (
+            decode_text(secret.data.get(key, b""), f"{secret}, {key}").strip()
+            for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN)
+        )
+        for key, value in ((ACCESS_KEY_ID, access_key), (SECRET_ACCESS_KEY, secret_key)):
+            if not value:
                 found = "an empty key" if key in secret.data else "no key"
                 raise InvalidSpec(
                     f"Secret {namespace}/{name} has {found} {key}; it needs {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
                     reason="SecretKeyMissing",
                 )
-        # a Secret that was edited by hand often ends with a line feed
-        access_key, secret_key, token = (
-            secret.data.get(key, b"").decode(errors="replace").strip()
-            for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN)
-        )
         source = f"{secret}, {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}"
         if token:
             source += f" with {SESSION_TOKEN}, which expire unless something renews the Secret"
@@ -277,8 +277,7 @@ class BankClients:
                 f"Secret {namespace}/{reference.name} has no key {reference.key} (spec.s3.caSecretRef)",
                 reason="SecretKeyMissing",
             )
-        with prefix_errors(f"{secret}, {reference.key}"):
-            path = ensure_ca_file(self._ca_directory, content)
+        path = ensure_ca_file(self._ca_directory, content, f"{secret}, {reference.key}")
         return str(path), f"{secret.uid} {secret.resource_version}"
 
 

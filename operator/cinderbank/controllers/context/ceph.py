@@ -11,11 +11,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.ceph.credentials import read_access, read_text
+from cinderbank.ceph.credentials import read_access
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.clouds import CACERT, CloudClients
 from cinderbank.errors import InvalidSpec, Unsupported
-from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CephAccess
+from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNUSABLE, CephAccess
+from cinderbank.text_files import read_pem
 
 
 def allowed_ceph_keys(
@@ -63,11 +64,19 @@ def _trust_problem(cluster: CephCluster, cloud: CloudClients) -> str:
         return "it disables the verification of TLS certificates; remove `verify` and `insecure`"
     if not cluster.allow_http and not all(url.startswith("https://") for url in (cloud.auth_url, cloud.cinder.url)):
         return f"Keystone or Cinder is reached without TLS, and Ceph cluster {cluster.name} does not set allowHTTP"
-    if CACERT in cloud.secret.data:
-        trusted = cluster.directory / CACERT
-        if not trusted.exists() or _strip_pem(read_text(trusted).encode()) != _strip_pem(cloud.secret.data[CACERT]):
-            return f"its cacert differs from the cacert in the Secret of Ceph cluster {cluster.name}"
+    if cloud.authorities is not None and not _is_trusted(cloud.authorities, cluster):
+        return f"its cacert differs from the cacert in the Secret of Ceph cluster {cluster.name}"
     return ""
+
+
+def _is_trusted(authorities: bytes, cluster: CephCluster) -> bool:
+    try:
+        trusted = read_pem(cluster.directory / CACERT)
+    except OSError:
+        return False
+    except InvalidSpec as error:
+        raise InvalidSpec(error.message, reason=CEPH_UNUSABLE) from error
+    return _strip_pem(trusted) == _strip_pem(authorities)
 
 
 def _strip_pem(pem: bytes) -> bytes:

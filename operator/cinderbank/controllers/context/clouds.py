@@ -19,6 +19,7 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
 from cinderbank.openstack.session import Connection, LoginLimiter, connect, describe_connection, parse_cloud
 from cinderbank.openstack.volume_groups import OpenStackGroups
+from cinderbank.text_files import decode_pem
 
 CLOUDS_YAML = "clouds.yaml"
 CACERT = "cacert"
@@ -52,9 +53,14 @@ class CloudClients:
     def groups(self) -> OpenStackGroups:
         return OpenStackGroups(self.connection)
 
+    @property
+    def authorities(self) -> bytes | None:
+        """The CA certificates in the Secret, as the connection uses them."""
+        content = self.secret.data.get(CACERT)
+        return None if content is None else decode_pem(content, f"{self.secret}, {CACERT}")
+
     def for_job(self) -> JobCloud:
-        data = self.secret.data
-        return JobCloud(self.name, data[CLOUDS_YAML], data.get(CACERT), str(self.secret))
+        return JobCloud(self.name, self.secret.data[CLOUDS_YAML], self.authorities, str(self.secret))
 
 
 class CloudCache:
@@ -80,8 +86,7 @@ class CloudCache:
         key = (namespace, secret.uid, secret.resource_version, cloud_name)
         cacert: Path | None = None
         if CACERT in secret.data:
-            with prefix_errors(f"{secret}, {CACERT}"):
-                cacert = ensure_ca_file(self._ca_directory, secret.data[CACERT])
+            cacert = ensure_ca_file(self._ca_directory, secret.data[CACERT], f"{secret}, {CACERT}")
         with prefix_errors(str(secret)):
             return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecret, KubeSecrets
 from cinderbank.process import write_secret_files
+from cinderbank.text_files import decode_pem
 
 MAX_CA_FILE_BYTES = 512 << 10
 """Twice the complete CA bundle of a system."""
@@ -18,15 +19,16 @@ MAX_CA_FILE_BYTES = 512 << 10
 MAX_CA_TOTAL_BYTES = 16 << 20
 
 
-def ensure_ca_file(folder: Path, content: bytes) -> Path:
-    """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec if too long. Call
-    this in every reconciliation: each new socket reads the file, and the least recently requested files are deleted
-    beyond `MAX_CA_TOTAL_BYTES`, so that frequent changes of a Secret cannot fill the small shared file system."""
+def ensure_ca_file(folder: Path, content: bytes, where: str) -> Path:
+    """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec, with `where`.
+    Call this in every reconciliation: each new socket reads the file, and the least recently requested files are
+    deleted beyond `MAX_CA_TOTAL_BYTES`, so that frequent changes of a Secret cannot fill the small shared disk."""
     if len(content) > MAX_CA_FILE_BYTES:
         raise InvalidSpec(
-            f"the CA certificates have {len(content)} bytes, the maximum is {MAX_CA_FILE_BYTES}; keep only"
+            f"{where}: the CA certificates have {len(content)} bytes, the maximum is {MAX_CA_FILE_BYTES}; keep only"
             " those that this server needs"
         )
+    content = decode_pem(content, where)
     path = folder / f"{hashlib.sha256(content).hexdigest()}.pem"
     try:
         os.utime(path)

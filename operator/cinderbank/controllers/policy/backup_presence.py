@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import threading
-from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+
+from cachetools import TTLCache
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.store.interface import DataWithheld
@@ -42,7 +44,6 @@ class _PresenceEntry:
     presence: Presence
     version: str
     read_at: float
-    used_at: float
 
 
 class BackupPresence:
@@ -51,8 +52,7 @@ class BackupPresence:
     def __init__(self, context: Context, clock: Callable[[], float]) -> None:
         self._context = context
         self._clock = clock
-        self._entries: OrderedDict[tuple[object, ...], _PresenceEntry] = OrderedDict()
-        """Least recently used first."""
+        self._entries: TTLCache[tuple[object, ...], _PresenceEntry] = TTLCache(math.inf, EVICT_AFTER_SECONDS, clock)
         self._lock = threading.Lock()
 
     def last(self, namespace: str, child: Child) -> tuple[Presence | None, bool]:
@@ -61,29 +61,20 @@ class BackupPresence:
         with self._lock:
             entry = self._entries.get(key)
             if entry is None and self._context.recent_commits.find(key) == version:
-                entry = self._store(key, version, PRESENT)  # the commit has verified all that a lookup does
+                entry = _PresenceEntry(PRESENT, version, self._clock())  # the commit has verified what a lookup does
             if entry is None or entry.version != version:
                 return None, False
-            entry.used_at = self._clock()
-            self._entries.move_to_end(key)
+            self._entries[key] = entry  # only an unused entry expires
             ttl_seconds = max(MIN_TTL_SECONDS, TTL_SECONDS_PER_ENTRY * len(self._entries))
-            return entry.presence, entry.used_at - entry.read_at <= ttl_seconds
+            return entry.presence, self._clock() - entry.read_at <= ttl_seconds
 
     def ask(self, namespace: str, child: Child, bank: StoredBank) -> Presence:
         """Look the backup up, and cache the result. Raises CinderbankError if the whole bank cannot be read."""
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         presence = LOST if child.stored is None else _look_up(bank, *child.stored)
         with self._lock:
-            self._store(key, version, presence)
+            self._entries[key] = _PresenceEntry(presence, version, self._clock())
         return presence
-
-    def _store(self, key: tuple[object, ...], version: str, presence: Presence) -> _PresenceEntry:
-        now = self._clock()
-        self._entries[key] = _PresenceEntry(presence, version, now, now)
-        self._entries.move_to_end(key)
-        while next(iter(self._entries.values())).used_at < now - EVICT_AFTER_SECONDS:
-            self._entries.popitem(last=False)
-        return self._entries[key]
 
     def _bank_version(self, namespace: str, child: Child) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)

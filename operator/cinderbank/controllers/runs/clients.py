@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.backup.freeze_hooks import holds_freeze
 from cinderbank.backup.reconcile import is_committed
 from cinderbank.controllers.context.banks import OpenBank
@@ -71,7 +72,8 @@ class RunClients:
 
     def _open_cloud(self, key: Key, raw: Raw, spec: Any, memory: Memory) -> CloudClients:
         """A run that is ending, or has an application to thaw, falls back on the cloud that it had opened before."""
-        has_begun = bool(memory.intents or memory.outcome or getattr(memory, "swap", None))
+        is_rolling_back = isinstance(memory, RestoreMemory) and memory.swap is not None
+        has_begun = bool(memory.intents or memory.outcome or is_rolling_back)
         project = ProjectKey.of(key.namespace, spec.cloud_credentials_ref)
         try:
             return self._context.open_cloud(project, has_begun=has_begun)
@@ -87,7 +89,7 @@ class RunClients:
         """Return a stand-in if the run reads no bank, or can go on without the one that fails to open."""
         if not bank_name:
             return UnavailableBank(BrokenInvariant("an undo has no bank"))
-        if getattr(spec, "standby", None) is StandbyMode.AS_IS:
+        if isinstance(spec, VolumeRestoreSpec) and spec.standby is StandbyMode.AS_IS:
             unread = Unsupported("spec.standby is AsIs, so the bank is not read", reason=UNAVAILABLE)
             return StandbyBank(unread, self._context, key.namespace, bank_name)
         try:

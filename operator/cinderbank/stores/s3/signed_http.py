@@ -33,10 +33,12 @@ from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.bank.store.resources import max_requests
 from cinderbank.errors import InvalidSpec
+from cinderbank.process import secret_files
 from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
 from cinderbank.stores.s3.errors import S3Problem, problem_of_response
 from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
+from cinderbank.text_files import read_pem
 
 ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"
@@ -249,9 +251,25 @@ def _tls_options(location: S3Location) -> dict[str, Any]:
         context, bundle = _system_tls_context(), ssl.get_default_verify_paths().cafile
         _load_system_cas(context, bundle and Path(bundle).stat().st_mtime_ns)
         return {"cert_reqs": "CERT_REQUIRED", "ssl_context": context}
-    if not os.access(ca_file, os.R_OK):
-        raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}")
-    return {"cert_reqs": "CERT_REQUIRED", "ca_certs": ca_file}
+    return {"cert_reqs": "CERT_REQUIRED", "ssl_context": _private_tls_context(ca_file)}
+
+
+def _private_tls_context(ca_file: str) -> ssl.SSLContext:
+    """Return a context that trusts only the CAs in this file. Raises InvalidSpec."""
+    try:
+        authorities = read_pem(Path(ca_file))
+    except OSError:
+        raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}") from None
+    context = urllib3.util.create_urllib3_context()
+    # OpenSSL gets a file, because from memory it skips the TRUSTED CERTIFICATE blocks of some systems' bundles.
+    with secret_files({"ca.pem": authorities}) as folder:
+        try:
+            context.load_verify_locations(folder / "ca.pem")
+        except ssl.SSLError:
+            raise InvalidSpec(
+                f"the CA file {ca_file} is not a PEM file of certificates; correct caFile, caSecretRef or {CA_VARIABLE}"
+            ) from None
+    return context
 
 
 @cache

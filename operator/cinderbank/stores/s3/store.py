@@ -27,8 +27,8 @@ import urllib3
 from cinderbank.bank import layout
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, OutOfTime, PeekResult, body_bytes
-from cinderbank.bank.store.parallel import RequestLimiter, RequestOutcome
-from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version
+from cinderbank.bank.store.limiter import RequestLimiter, RequestOutcome
+from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version, VersionedStore
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.stores.s3.bandwidth import PIECE_BYTES, Bandwidth
 from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, KeyProvider, Renewal, StoredKeys
@@ -92,7 +92,7 @@ SMALL_BATCH = 50
 """The number of objects in a bulk delete after one has timed out. Swift deletes two at a time, and responds at the end."""
 
 
-class S3Store:
+class S3Store(VersionedStore):
     """`bank.store.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
 
     When a store refuses `If-None-Match`, it is not used again: PUTs then overwrite. When a store refuses to delete many
@@ -107,15 +107,14 @@ class S3Store:
         retries: Retries | None = None,
         bandwidth: Bandwidth | None = None,
         listing_seconds: float = math.inf,
-        line: RequestLimiter | None = None,
+        limiter: RequestLimiter | None = None,
         renewal: Renewal | None = None,
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
         `bandwidth` limits the transfer of objects; listings and short responses are not counted. A listing that takes
-        longer than `listing_seconds` raises OutOfTime, because a faulty store can list without an end. `line` is the
-        request limiter for all requests.
-        With `renewal`, a request whose keys are refused is repeated if their source has other ones.
+        longer than `listing_seconds` raises OutOfTime, because a faulty store can list without an end. `limiter` applies to
+        all requests. With `renewal`, a request whose keys are refused is repeated if their source has other ones.
         """
         self._keys: KeyProvider = (
             AssumedKeys(credentials, location)
@@ -129,7 +128,7 @@ class S3Store:
         self._retries = retries or Retries()
         self._bandwidth = bandwidth
         self._listing_seconds = listing_seconds
-        self.line = line
+        self.limiter = limiter
         self._has_conditional_put = True
         self._has_bulk_delete = True
         self._deletes_slowly = False
@@ -564,7 +563,7 @@ class S3Store:
         attempt, renewals = 1, 0
         while True:
             keys, region = None, self._http.region
-            with self.line.request(sent_bytes) if self.line else nullcontext(RequestOutcome()) as outcome:
+            with self.limiter.request(sent_bytes) if self.limiter else nullcontext(RequestOutcome()) as outcome:
                 try:
                     keys = self._keys.current()
                     found = call()

@@ -142,8 +142,8 @@ class AssumedKeys:
             token = read_text(Path(path), MAX_READ_BYTES).strip()
         except OSError as error:
             reason = f"cannot be read: {error.strerror}"
-        except InvalidSpec:
-            reason = "is not a short text"
+        except InvalidSpec as error:
+            reason = f"is not a short text: {error.message.removeprefix(path).lstrip(': ')}"
         else:
             if token and not re.search(r"\s", token):
                 return token

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 
+from cinderbank.text_files import decode_head
+
+VMDK_DESCRIPTOR = "a VMDK descriptor"
 _XML_ROOT = re.compile(r"(?:\s|<\?.*?\?>|<!--.*?-->|<!DOCTYPE[^>]*>)*+<(?:[\w.-]+:)?([\w.-]+)", re.DOTALL)
 _BY_XML_ROOT = {
     "Envelope": "an OVF description",
@@ -15,7 +17,7 @@ _BY_XML_ROOT = {
     "Parallels_disk_image": "a Parallels disk description",
 }
 _BY_LINE = {
-    r'createType[ \t]*=[ \t]*"': "a VMDK descriptor",
+    r'createType[ \t]*=[ \t]*"': VMDK_DESCRIPTOR,
     r"(?:\.encoding|config\.version|virtualHW\.version|\w+:\d+\.fileName)[ \t]*=": "a VMware description (VMX or VMSD)",
     r"SHA[\d-]+ ?\(.{1,255}\) ?= ?[0-9a-f]+": "an OVF manifest or another list of checksums",
     r"(?:scsi|sata|ide|virtio)\d+: [\w.-]+:\S": "a Proxmox machine description",
@@ -24,12 +26,8 @@ _BY_LINE = {
 
 def decode_if_text(head: bytes) -> str:
     """Decode the start of a file, or return an empty string if it is binary. A disk has zeros in its first sectors."""
-    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        encoding = "utf-16"
-    else:
-        encoding = {0: "utf-16-be", 1: "utf-16-le"}.get(head.find(0, 0, 2), "utf-8-sig")
-    text = head.decode(encoding, errors="replace")
-    return "" if re.search(r"[\x00-\x08]", text) else text.replace("\r", "\n")
+    text = decode_head(head)
+    return "" if re.search(r"[\x00-\x08]", text) else text
 
 
 def description_kind(head: bytes) -> str | None:

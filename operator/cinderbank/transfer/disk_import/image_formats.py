@@ -156,6 +156,7 @@ def vmdk_extents(descriptor: str) -> list[VmdkExtent]:
 
 def _check_vmdk(read: ReadAt) -> _Refusal:
     def text_at(offset: int) -> str:
+        """Read a descriptor as qemu does, without regard to a byte order mark, which could hide a parent from us."""
         return read(offset, HEAD_BYTES).partition(b"\0")[0].decode(errors="replace")
 
     magic = read(0, 4)

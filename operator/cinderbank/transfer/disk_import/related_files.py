@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path, PureWindowsPath
 
+from cinderbank.text_files import decode_head
+from cinderbank.transfer.disk_import.descriptions import VMDK_DESCRIPTOR, description_kind
 from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, VHD_FOOTER_BYTES, detect_format, vmdk_extents
 
 _IMAGE_SUFFIXES = (".vmdk", ".qcow2", ".qcow", ".img", ".vdi", ".vhd", ".avhd", ".avhdx")
@@ -30,7 +32,8 @@ def related_file_warnings(path: Path, size_bytes: int, head: bytes, tail: bytes)
         for name, header in others.items()
         if not header.startswith(b"KDMV")
     }
-    descriptor = next((name for name, listed in extents.items() if any(it.file == path.name for it in listed)), None)
+    own_name = _name_in_descriptor(path.name)
+    descriptor = next((name for name, listed in extents.items() if any(it.file == own_name for it in listed)), None)
     names, identity = {path.name, descriptor or path.name}, _image_uuid(head, tail)
     snapshots = [
         name
@@ -86,9 +89,18 @@ def _read_header(path: Path) -> bytes:
 
 def _vmdk_descriptor(header: bytes) -> str:
     """Return the text of a VMDK descriptor, which a sparse VMDK has in its second sector."""
-    if detect_format(header) != "vmdk":
+    if not _is_vmdk(header):
         return ""
-    return os.fsdecode(header[512 if header.startswith(b"KDMV") else 0 :].partition(b"\0")[0])
+    return decode_head(header[512:] if header.startswith(b"KDMV") else header).partition("\0")[0]
+
+
+def _is_vmdk(header: bytes) -> bool:
+    return detect_format(header) == "vmdk" or description_kind(header) == VMDK_DESCRIPTOR
+
+
+def _name_in_descriptor(name: str) -> str:
+    """Return a file name as `_vmdk_descriptor` shows it. The two differ if the name is not UTF-8."""
+    return decode_head(os.fsencode(name))
 
 
 def _image_uuid(head: bytes, tail: bytes) -> bytes | None:
@@ -100,13 +112,12 @@ def _image_uuid(head: bytes, tail: bytes) -> bytes | None:
 
 def _is_child(header: bytes, names: set[str], identity: bytes | None) -> bool:
     """Return True if the parent that `header` refers to is one of the files `names`, or has the UUID `identity`."""
+    if hint := re.search(r'parentFileNameHint\s*=\s*"([^"\n]*)"', _vmdk_descriptor(header)):
+        return PureWindowsPath(hint[1]).name in map(_name_in_descriptor, names)
     match detect_format(header):
         case "qcow2":
             offset, length = int.from_bytes(header[8:16]), int.from_bytes(header[16:20])
             return Path(os.fsdecode(header[offset : offset + length])).name in names
-        case "vmdk":
-            hint = re.search(r'parentFileNameHint\s*=\s*"([^"\n]*)"', _vmdk_descriptor(header))
-            return hint is not None and PureWindowsPath(hint[1]).name in names
         case "vdi":
             parent = header[424:440]
         case "vhd":

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from cinderbank.bank.store.concurrency import MIN_REQUESTS, RECOVERY_SECONDS
-from cinderbank.bank.store.parallel import RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
 
 
 class Clock:

@@ -4,7 +4,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter
+from cinderbank.bank.store.limiter import RequestLimiter
+from cinderbank.bank.store.parallel import ChunkPool
 
 MIB = 1 << 20
 CHUNK, LEAST, MOST = 4 * MIB, 6, 40

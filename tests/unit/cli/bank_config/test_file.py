@@ -125,7 +125,7 @@ def test_a_file_with_secrets_in_the_place_of_the_bank_file(ls, bank_file):
     bank_file.write_text(OF_AWS)
     assert "is not YAML (line 2)" in ls(code=64)
     bank_file.write_text("endpoint:\xa0https://s3\nbucket: b\n")
-    assert "line 1 has the special space U+00A0" in ls(code=64)
+    assert "is not YAML (line 2)" in ls(code=64)
 
 
 @pytest.mark.parametrize("form", ["bom", "utf-16", "hex"])

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank.cli import main
+from cinderbank.cli.output.formats import ProgressBar
+from cinderbank.cli.output.sanitize import filter_output
 from cinderbank.cli.progress import ProgressDisplay
 
 
@@ -61,6 +63,7 @@ def test_an_api_server_that_is_away_is_named(tmp_path: Path, capsys: pytest.Capt
 
 def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setenv("LINES", "10")
     monkeypatch.setenv("COLUMNS", "70")
     waits = {"phase": "Queued", "conditions": [{"type": "Ready", "message": "\x1b]0;title\n" * 20}]}
@@ -71,10 +74,21 @@ def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monke
     progress = ProgressDisplay()
     progress.show(objects)
     progress.show(objects)
-    first, second = capsys.readouterr().err.split("\x1b[9F")
-    lines = first.split("\x1b[K\n")[:-1]
-    assert first == second and len(lines) == 9 and all(len(each) < 70 and each.isprintable() for each in lines)
+    first, second = capsys.readouterr().err.split("\r\x1b[2K" + "\x1b[1A\x1b[2K" * 9)
+    lines = first.split("\n")[:-1]
+    assert first == second and len(lines) == 9 and all(len(each) <= 70 and each.isprintable() for each in lines)
     assert lines[0] == "backup/v42  Transferring    [##########..........] 50 %"
+
+
+def test_a_bar_shows_a_name_as_text_and_is_erased(capsys, monkeypatch) -> None:
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", "100")
+    with filter_output(), ProgressBar() as bar:
+        bar.tell(50, "[red]{db}\x1b]0;title")
+    said = capsys.readouterr().err
+    assert "50%" in said and "[red]{db}?]0;title" in said
+    assert said.endswith("\x1b[1A\x1b[2K")
 
 
 @pytest.mark.parametrize(

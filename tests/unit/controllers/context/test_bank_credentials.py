@@ -56,6 +56,18 @@ def test_the_session_token_of_the_secret_is_sent(operator):
         assert operator.signer(credentialsSecretRef={"name": "s3"}) == ("id", token.strip() or None)
 
 
+def test_a_secret_from_files_that_windows_has_saved(operator):
+    def sign(key_id):
+        entries = {"access-key-id": key_id, "secret-access-key": "secret\r\n".encode("utf-16")}
+        data = {key: b64encode(value).decode() for key, value in entries.items()}
+        operator.kube.put(secret_path("team", "s3"), {"data": data})
+        return operator.signer(credentialsSecretRef={"name": "s3"})
+
+    assert sign("id\r\n".encode("utf-8-sig")) == sign("id".encode("utf-16")) == ("id", None)
+    with pytest.raises(InvalidSpec, match="team/s3, access-key-id: its encoding"):
+        sign("id".encode("utf-16-le"))
+
+
 def test_an_allowed_role_is_assumed_in_the_name_of_the_namespace(operator):
     assert operator.signer(webIdentity={"roleARN": ROLE}) == ("key-1", "session-1")
     assert operator.sts.forms[0]["RoleSessionName"] == "cinderbank-team"

@@ -141,6 +141,12 @@ def test_certificates_must_be_verified(site: Site, entry: dict[str, Any]) -> Non
     assert "disables the verification" in site.refusal(cloud) and cloud.origin != site.open().origin
 
 
+def test_a_cacert_that_windows_has_saved_is_trusted_and_reaches_the_job(site: Site) -> None:
+    cloud = site.open(cacert=site.trusted.cacert.decode().replace("\n", "\r\n").encode("utf-16"))
+    assert site.keys(cloud) == [KEYS["read"]]
+    assert cloud.for_job().authorities == site.trusted.cacert
+
+
 def test_only_the_administrator_chooses_the_certificate_authorities(site: Site, tmp_path: Path) -> None:
     own, _ = write_certificate(tmp_path)
     usual, extended = site.open(), site.open(cacert=site.trusted.cacert + own.read_bytes())

@@ -103,6 +103,12 @@ def test_a_key_that_was_removed_is_not_used_whatever_the_bucket_says(api: Secret
     assert "team/keys" in raised.value.message
 
 
+def test_keys_from_files_that_windows_has_saved(api: Secrets, banks: BankClients) -> None:
+    api.data["keys"] = {"a": f"{base64.b64encode(A).decode()}\r\n".encode("utf-16"), "b": B.hex().encode("utf-8-sig")}
+    opened = banks.open("team", spec(keySecretRef={"name": "keys"}), None)
+    assert [each.secret for each in opened.bank.keks] == [A, B]
+
+
 @pytest.mark.parametrize(
     ("data", "reason"),
     [

@@ -136,5 +136,5 @@ def test_verification_can_be_switched_off(trust: Trust) -> None:
 def test_a_ca_file_that_is_none(trust: Trust, tmp_path: Path, content: str) -> None:
     bad = tmp_path / "bad.pem"
     bad.write_text(content)
-    with pytest.raises(Unavailable):
+    with pytest.raises(InvalidSpec, match=r"bad\.pem is not a PEM file"):
         trust.get(ca_file=str(bad))

@@ -16,6 +16,6 @@ SAMPLES = {
 
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_any_encoding_and_line_ending(kind):
-    for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"):
+    for encoding in ("utf-8", "utf-8-sig", "utf-16", "cp1252"):
         for newline in ("\n", "\r\n", "\r"):
             assert kind in description_kind(SAMPLES[kind].replace("\n", newline).encode(encoding))

@@ -1,0 +1,106 @@
+"""Every field of a run's state survives in the status. They are copied by name, which no type checker sees."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, fields, is_dataclass
+from datetime import UTC, datetime
+from enum import Enum
+from types import NoneType, UnionType
+from typing import Annotated, Union, get_args, get_origin, get_type_hints
+
+import pytest
+from pydantic import BaseModel, TypeAdapter, ValidationError
+
+from cinderbank.api.volume_backup import VolumeBackupStatus
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicyStatus
+from cinderbank.api.volume_restore import VolumeRestoreStatus
+from cinderbank.backup.steps import BackupMemory
+from cinderbank.errors import BrokenInvariant
+from cinderbank.policy.schedule import RunMemory
+from cinderbank.runs.state import Phase, RunReport
+
+NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
+REPORT = RunReport(Phase.PENDING, ())
+SAMPLES = {
+    bool: (True, False),
+    int: (3,),
+    datetime: (NOW,),
+    str: ("abc", "01JD0000000000000000000000", f"sha256:{'ab' * 32}", "ReadWriteOnce"),
+}
+NOT_STORED = {
+    *(f"VolumeFacts.{name}" for name in ("attachment_ids", "updated_at", "source_volume_id")),
+    *(f"FreeQuota.{name}" for name in ("snapshots", "per_volume_gib", "of_types", "type_names", "snapshots_take_gib")),
+    *(f"ChunkPresence.{name}" for name in ("problem_reason", "cause")),
+}
+"""Fields that only an observation has."""
+
+
+def model_in(annotation):
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        return annotation
+    return next(filter(None, map(model_in, get_args(annotation))), None)
+
+
+def samples(hint, model):
+    """Returns values of this type. `model` stores the dataclass within it, if there is one."""
+    origin, arguments = get_origin(hint), get_args(hint)
+    if origin in (Union, UnionType):
+        return [value for each in arguments if each is not NoneType for value in samples(each, model)]
+    if origin is tuple:
+        length = 1 if ... in arguments else len(arguments)
+        return [(value,) * length for value in samples(arguments[0], model)]
+    if origin is Mapping:
+        return [{"key": value} for value in samples(arguments[1], model)]
+    if is_dataclass(hint):
+        return [with_every_field(hint, model)]
+    hint = getattr(hint, "__supertype__", hint)
+    return list(hint) if issubclass(hint, Enum) else SAMPLES[hint]
+
+
+def accepts(stored, value):
+    try:
+        TypeAdapter(Annotated[stored.annotation, None, *stored.metadata]).validate_python(value)
+    except ValidationError:
+        return False
+    return True
+
+
+def with_every_field(kind, model):
+    """Returns an instance of the dataclass in which no field, at any depth, has its default."""
+    hints, values = get_type_hints(kind), {}
+    for each in fields(kind):
+        name = f"{kind.__name__}.{each.name}"
+        if name in NOT_STORED:
+            continue
+        assert each.name in model.model_fields, f"{model.__name__} would drop {name}"
+        stored = model.model_fields[each.name]
+        tried = samples(hints[each.name], model_in(stored.annotation))
+        usable = [value for value in tried if value != each.default and accepts(stored, value)]
+        assert usable, f"SAMPLES has no valid value for {name}"
+        values[each.name] = usable[0]
+    return kind(**values)
+
+
+def as_stored(status):
+    return json.loads(json.dumps(status.dump()))
+
+
+@pytest.mark.parametrize("status", [VolumeBackupStatus, VolumeRestoreStatus])
+def test_every_field_of_a_run_survives(status):
+    memory = with_every_field(status.memory, status)
+    assert status.remembered(as_stored(status.of(memory, REPORT, None, 1, NOW))) == memory
+
+
+def test_every_field_of_a_policy_survives():
+    memory = with_every_field(RunMemory, VolumeBackupPolicyStatus)
+    stored = as_stored(VolumeBackupPolicyStatus().remembering(memory))
+    assert VolumeBackupPolicyStatus.read(stored, "status").to(RunMemory) == memory
+
+
+def test_a_field_that_the_status_lacks_is_not_dropped():
+    @dataclass(frozen=True)
+    class Renamed(BackupMemory):
+        new_name: str = ""
+
+    with pytest.raises(BrokenInvariant, match="new_name"):
+        VolumeBackupStatus.of(Renamed(), REPORT, None, 1, NOW)
