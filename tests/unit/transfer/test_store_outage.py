@@ -122,7 +122,7 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
     retries = Retries(sleep=pauses.append)
     limiter = RequestLimiter(most)
     at_first = limiter.pace.allowed
-    store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, line=limiter)
+    store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, limiter=limiter)
     content = sample("r" * 200)
     writer = BackupWriter(store, SessionRef(SITE, BACKUP), VOLUME, 1, Geometry(len(content), CHUNK))
     pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, most))
