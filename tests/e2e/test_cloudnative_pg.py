@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.client.spec_overrides import deep_merge
+from cinderbank.mappings import deep_merge
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
 from tests.stage import runbook

@@ -11,8 +11,8 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.api.view import AnyKind
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path
+from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.life.isolation_cases import (
     BACKUP,

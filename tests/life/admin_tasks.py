@@ -2,8 +2,8 @@
 later recoveries. tests/e2e/test_cluster_bank_tasks.py runs their commands."""
 
 from cinderbank.bank import layout
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.mappings import deep_merge
 from tests.life import cluster_restore
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster_restore import PARENT

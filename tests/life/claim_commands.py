@@ -10,9 +10,9 @@ import urllib3
 
 from cinderbank.client import cluster
 from cinderbank.client.diagnostics.doctor import examine_objects
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
+from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.object_cache import to_cached_object

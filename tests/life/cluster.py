@@ -14,9 +14,9 @@ import urllib3
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import ALL_RESOURCES
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.paths import kind_path
+from cinderbank.mappings import deep_merge
 from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 

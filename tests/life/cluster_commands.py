@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 import urllib3
 import yaml
 
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, pvc_path, secret_path
+from cinderbank.mappings import deep_merge
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import serving
 from tests.life.clock import DAY

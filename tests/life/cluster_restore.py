@@ -6,9 +6,9 @@ import threading
 from concurrent.futures import Executor, Future
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
+from cinderbank.mappings import deep_merge
 from tests.fakes import s3_server
 from tests.life.clock import DAY, HOUR
 from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster

@@ -7,10 +7,10 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.metadata.keyring import add_kek, remove_kek
 from cinderbank.client.cluster import new_object
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import kind_path, object_path, pvc_path, secret_path
+from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS

@@ -3,10 +3,10 @@
 from functools import partial
 
 from cinderbank.api.view import AnyKind
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
+from cinderbank.mappings import deep_merge
 from tests.life import isolation_cases
 from tests.life.control_plane import PODS
 from tests.life.forks import in_fork

@@ -5,10 +5,10 @@ import random
 from dataclasses import replace
 from functools import partial
 
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, pvc_path
 from cinderbank.lineage import PVC_METADATA_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TAG
+from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
 from tests.life.claim_commands import RESERVE as RUNBOOK

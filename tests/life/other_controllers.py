@@ -3,9 +3,9 @@
 from contextlib import suppress
 
 from cinderbank.client.pvc.rollbacks import build_named_restore, with_replace_mode
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.paths import kind_path, pvc_path
+from cinderbank.mappings import deep_merge
 from tests.life import claim_commands
 from tests.life.claim_commands import REPLACE, UNDO
 from tests.life.clock import MINUTE

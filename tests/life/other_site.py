@@ -8,8 +8,8 @@ from copy import copy
 from types import SimpleNamespace
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import object_path
+from cinderbank.mappings import deep_merge
 from tests.life.claim_events import BY_LABEL, BY_NAME, run_despite_kills
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import copied, serve

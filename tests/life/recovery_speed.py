@@ -7,9 +7,9 @@ import requests
 
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.client.advice import has_failed, is_reserved, is_stalled
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
+from cinderbank.mappings import deep_merge
 from tests.life import cluster_restore
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster_restore import DATA, RESTORE

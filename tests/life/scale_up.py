@@ -3,8 +3,8 @@
 import re
 import shlex
 
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import pvc_path
+from cinderbank.mappings import deep_merge
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
+from cinderbank.mappings import deep_merge
 from tests.life.clock import MINUTE
 from tests.life.control_plane import CLASSES, DRIVER, NODE
 from tests.life.site import Site

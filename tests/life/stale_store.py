@@ -5,9 +5,9 @@ from dataclasses import replace
 from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path
+from cinderbank.mappings import deep_merge
 from tests.fakes.replicated_store import ReplicatedStore
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster_restore import BACKUP, PARENT, RecoveryCluster, _SerialExecutor

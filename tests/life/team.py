@@ -21,11 +21,11 @@ import yaml
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
+from cinderbank.mappings import deep_merge
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.cluster import copied
 from tests.life.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS

@@ -10,9 +10,9 @@ import urllib3
 
 from cinderbank.api.suspension import annotated_site
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import GROUP_VERSION_PATH, namespace_path, object_path, pvc_path
+from cinderbank.mappings import deep_merge
 from tests.fakes.ceph import configured_cluster
 from tests.fakes.cinder import FakeCinder
 from tests.life.clock import MINUTE

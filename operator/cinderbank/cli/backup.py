@@ -20,16 +20,16 @@ from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
 from cinderbank.client.advice import ObjectProblem, explain_reason
-from cinderbank.client.cluster import new_object, value_at
+from cinderbank.client.cluster import new_object
 from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.pvc.lookup import select_by_labels, unbound_pvcs
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
+from cinderbank.mappings import deep_merge, value_at
 from cinderbank.policy.volume_selection import Pattern, select_volumes
 
 MAX_BACKUP_TAGS = 32

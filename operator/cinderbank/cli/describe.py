@@ -26,7 +26,7 @@ from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog,
 from cinderbank.cli.output.formats import print_json
 from cinderbank.cli.protection_report import verdict_lines
 from cinderbank.client.advice import describe_activity, explain_reason, find_problems, policy_remarks
-from cinderbank.client.cluster import describe_credentials, has_ended, title, value_at
+from cinderbank.client.cluster import describe_credentials, has_ended, title
 from cinderbank.client.diagnostics.operator_status import has_worked_lately, operator_problem
 from cinderbank.client.object_lock import format_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
@@ -36,6 +36,7 @@ from cinderbank.client.root_disks import left_out_warning
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
+from cinderbank.mappings import value_at
 from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
 from cinderbank.time_format import format_time
 

@@ -29,7 +29,7 @@ from cinderbank.cli.volume_check import (
 from cinderbank.cli.volume_lookup import project_if_reachable
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.protection import HARMLESS_STATES, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
@@ -40,6 +40,7 @@ from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP_P
 from cinderbank.kube.paths import pvc_path
 from cinderbank.kube.pvc.client import quantity_bytes
 from cinderbank.lineage import source_pvc
+from cinderbank.mappings import value_at
 from cinderbank.runs.intents import is_temporary
 
 COLUMNS = "claim name volumeID sizeBytes status protection policies site newestAt overdue origin"

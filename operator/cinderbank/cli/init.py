@@ -45,9 +45,10 @@ from cinderbank.client.cluster import CLOUD_ANNOTATION, DEFAULT_CLUSTER_BANK, Cl
 from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
 from cinderbank.client.policy.specs import parse_labels
 from cinderbank.client.policy.updates import change_spec
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.model import API_VERSION
 from cinderbank.stores.s3.user_credentials import SCHEME, aws_endpoint, find_store_settings, split_url
 

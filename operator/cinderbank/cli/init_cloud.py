@@ -15,11 +15,11 @@ from cinderbank.cli.output.formats import say
 from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.findings import is_unreachable
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.controllers.context.clouds import CACERT, CLOUDS_YAML
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.openstack.application_credentials import identity_of
 from cinderbank.openstack.session import CloudEntry, describe_connection, load_clouds, parse_cloud
 from cinderbank.text_files import decode_pem

@@ -14,16 +14,17 @@ from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
-from cinderbank.client.cluster import DEFAULT_CLUSTER_BANK, Cluster, parse_credentials, title, value_at
+from cinderbank.client.cluster import DEFAULT_CLUSTER_BANK, Cluster, parse_credentials, title
 from cinderbank.client.cluster_banks import ENABLE_ADVICE, cluster_bank_problems, is_working
 from cinderbank.client.diagnostics.doctor import examine_cluster_banks
 from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words
 from cinderbank.client.policy.specs import DAILY_SCHEDULE, next_runs
 from cinderbank.client.policy.updates import with_schedule
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
+from cinderbank.mappings import deep_merge, value_at
 
 DEFAULT_BANK = {"validation": {"interval": "30m"}}
 """A validation takes 14 S3 requests in each namespace. The ClusterBackupBank itself tests the bucket every minute."""

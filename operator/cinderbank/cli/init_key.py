@@ -13,9 +13,9 @@ from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.init_secrets import SecretData
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge
 
 
 def chooses_secret(arguments: InitOptions, base: Raw | None) -> bool:

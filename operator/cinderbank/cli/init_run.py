@@ -16,9 +16,9 @@ from cinderbank.cli.init_failover import START_TIMEOUT_SECONDS
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.protection import pvc_verdicts
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.policy.volume_selection import TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
 
 

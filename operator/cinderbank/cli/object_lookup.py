@@ -24,12 +24,13 @@ from cinderbank.cli.cluster import suggest
 from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.client.advice import find_problems, has_failed, is_ready, is_reserved
 from cinderbank.client.catalog.from_cluster import source_pvc_of
-from cinderbank.client.cluster import KINDS, Cluster, condition, split_kind_name, title, value_at
+from cinderbank.client.cluster import KINDS, Cluster, condition, split_kind_name, title
 from cinderbank.client.object_lock import format_lock, format_lock_setting
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.mappings import value_at
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
 from cinderbank.time_format import format_time
 

@@ -38,7 +38,7 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.retention_options import RETENTION_OPTIONS, RetentionOptions, retention_of, time_zone_of
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes
-from cinderbank.client.cluster import describe_credentials, new_object, parse_credentials, title, value_at
+from cinderbank.client.cluster import describe_credentials, new_object, parse_credentials, title
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.specs import (
     DAILY_SCHEDULE,
@@ -54,11 +54,12 @@ from cinderbank.client.policy.specs import (
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.policy.updates import change_policy, change_warnings, require_lasting_change, with_schedule
 from cinderbank.client.root_disks import ROOT_DISK_COST
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.client.times import parse_time_of_day
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.mappings import deep_merge, value_at
 from cinderbank.policy.volume_selection import POLICY_LABEL, select_volumes
 from cinderbank.time_format import format_time
 

@@ -40,6 +40,7 @@ from cinderbank.kube.objects import (
     Raw,
 )
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, secret_path
+from cinderbank.mappings import value_at
 from cinderbank.model import API_VERSION, GROUP, CloudCredentialsRef
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
@@ -102,15 +103,6 @@ def title(raw: Raw) -> str:
     """Return how commands name this object, such as backup/db-x7k2p."""
     word = "cbank" if raw["kind"] == CLUSTER_BACKUP_BANK else KIND_WORDS[raw["kind"]]
     return f"{word}/{raw['metadata']['name']}"
-
-
-def value_at(raw: Mapping[str, Any] | None, path: str) -> Any:
-    """Return the value at a path such as spec.template.spec.containers, or None. It is for objects that are not ours,
-    and for paths that are data. `api.view` reads our objects through their types."""
-    found: Any = raw
-    for name in path.split("."):
-        found = found.get(name) if isinstance(found, Mapping) else None
-    return found
 
 
 def condition(raw: Raw, name: str) -> Raw:

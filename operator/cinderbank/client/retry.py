@@ -9,10 +9,11 @@ from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import has_failed
 from cinderbank.client.cluster import Cluster, new_object, title
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_retry_sets
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import BATCH_TAG
+from cinderbank.mappings import deep_merge
 
 
 @dataclass(slots=True)

@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
-from cinderbank.client.cluster import format_credentials, split_kind_name, value_at
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.cluster import format_credentials, split_kind_name
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
+from cinderbank.mappings import deep_merge, value_at
 
 
 @dataclass(kw_only=True)

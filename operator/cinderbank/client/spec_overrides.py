@@ -10,6 +10,7 @@ from cinderbank import user_yaml
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.errors import InvalidSpec
+from cinderbank.mappings import deep_merge
 
 _EXCLUSIVE_FIELDS = {
     "source": (
@@ -26,19 +27,6 @@ _EXCLUSIVE_FIELDS = {
     "selector": ("volumeID", "volumeName"),
 }
 """Fields that exclude each other, by the name of their parent."""
-
-
-def deep_merge(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `old` with these changes, at any depth. None removes a key, as in a JSON Merge Patch."""
-    found = dict(old)
-    for key, value in changes.items():
-        if value is None:
-            found.pop(key, None)
-        elif isinstance(value, Mapping):
-            found[key] = deep_merge(found[key] if isinstance(found.get(key), Mapping) else {}, value)
-        else:
-            found[key] = value
-    return found
 
 
 def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, str]]) -> dict[str, Any]:

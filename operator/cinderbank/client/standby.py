@@ -11,10 +11,11 @@ from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.run_specs import UserRestoreRequest, mappings_of
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
+from cinderbank.mappings import deep_merge
 
 
 @dataclass(kw_only=True)

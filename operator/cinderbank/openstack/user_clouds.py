@@ -27,6 +27,7 @@ from openstack.exceptions import SDKException
 
 from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.logs import redact
+from cinderbank.mappings import deep_merge
 from cinderbank.openstack.session import (
     ENDPOINT_OVERRIDES,
     MAX_CLOUDS_FILE_BYTES,
@@ -120,13 +121,14 @@ def _load_entry(path: Path, name: str | None, secure_file: str | None, *, search
     secure = _find_config("secure", secure_file, (str(path.parent),)) or (_find_config("secure") if searches else None)
     secure_clouds = _read_config_file(secure).get("clouds") if secure else None
     secure_entry = secure_clouds.get(name) if isinstance(secure_clouds, dict) else None
-    return name, _deep_merge(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
+    return name, deep_merge(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
 
 
 def _read_config_file(path: Path) -> dict[str, Any]:
     text = read_document(path, 2 * MAX_CLOUDS_FILE_BYTES)
     is_blank = all(line.lstrip()[:1] in ("", "#") for line in text.split("\n"))
-    return {} if is_blank else _deep_merge({}, parse_clouds_text(text, str(path)))
+    # The merge drops keys without a value, on which the SDK fails.
+    return {} if is_blank else deep_merge({}, parse_clouds_text(text, str(path)))
 
 
 def unusable_variables_hint() -> str:
@@ -141,17 +143,6 @@ def unusable_variables_hint() -> str:
     if "auth_url" not in variables and (found := sorted(variables.keys() & {"username", "application_credential_id"})):
         notes.append(f"; OS_{found[0].upper()} is set, but OS_AUTH_URL is not")
     return "".join(notes)
-
-
-def _deep_merge(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
-    """Return `old` updated recursively with `new`. None values are skipped, because the SDK fails on them."""
-    merged = dict(old)
-    for key, value in new.items():
-        if isinstance(value, dict):
-            merged[key] = _deep_merge(merged[key] if isinstance(merged.get(key), dict) else {}, value)
-        elif value is not None:
-            merged[key] = value
-    return merged
 
 
 def _applicable_variables(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:

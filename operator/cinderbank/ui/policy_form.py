@@ -7,13 +7,12 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from cinderbank.client.cluster import value_at
 from cinderbank.client.policy.descriptions import format_labels
 from cinderbank.client.policy.specs import EXCLUSION_FIELDS, parse_labels
 from cinderbank.client.policy.updates import with_schedule
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge, value_at
 from cinderbank.model import short_repr
 
 MAX_FIELD_CHARACTERS = 1000

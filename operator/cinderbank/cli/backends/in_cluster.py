@@ -29,7 +29,7 @@ from cinderbank.client.cancellation import CancelRefusal, cancel, cancel_refusal
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
-from cinderbank.client.cluster import Cluster, title, value_at
+from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import policies_by_volume
 from cinderbank.client.restore.dry_run import (
     PlannedRestore,
@@ -46,6 +46,7 @@ from cinderbank.facts import RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.mappings import value_at
 
 FIRST_STATUS_TIMEOUT_SECONDS = 900
 """Without --timeout, how long a command waits for the operator to write any status."""

@@ -16,7 +16,7 @@ from cinderbank.api.suspension import SUSPEND_ANNOTATION, reports_suspension
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, is_ready, is_reserved
 from cinderbank.client.clouds import open_connection
-from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title, value_at
+from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title
 from cinderbank.client.cluster_banks import cluster_bank_problems, is_working
 from cinderbank.client.diagnostics.findings import Finding, Level, format_problem, run_check
 from cinderbank.client.diagnostics.operator_status import (
@@ -32,6 +32,7 @@ from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import crd_path
+from cinderbank.mappings import value_at
 from cinderbank.openstack import limits, server_creation
 from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance

@@ -10,13 +10,14 @@ from datetime import datetime
 from typing import NamedTuple
 
 from cinderbank.api.view import parse_time_or_none
-from cinderbank.client.cluster import CLUSTER_CREDENTIALS, Cluster, credentials_of, title, value_at
+from cinderbank.client.cluster import CLUSTER_CREDENTIALS, Cluster, credentials_of, title
 from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.jobs import KIND_LABEL, NAMESPACE_LABEL
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import redact
+from cinderbank.mappings import value_at
 
 MAX_LINES_PER_POD = 20_000
 

@@ -6,8 +6,9 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import BackupBank
 from cinderbank.client.advice import FIRST_STATUS_TIMEOUT
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.kube.objects import BACKUP_BANK, Raw
+from cinderbank.mappings import value_at
 from cinderbank.model import parse_duration
 
 APP_SELECTOR = "app.kubernetes.io/name=cinderbank"

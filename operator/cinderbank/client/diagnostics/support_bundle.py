@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any
 
 from cinderbank.api.kinds import PLURALS
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.doctor import examine
 from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.config import installed_version
@@ -19,6 +19,7 @@ from cinderbank.errors import CinderbankError
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import REDACTED, redact
+from cinderbank.mappings import value_at
 
 MAX_LOG_LINES = 10_000
 FREE_TEXT_FIELDS = frozenset(

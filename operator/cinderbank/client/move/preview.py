@@ -7,13 +7,13 @@ from typing import Any
 from urllib.parse import quote
 
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.cluster import value_at
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
 from cinderbank.controllers.context.namespace_quota import UnchargedVolume, read_storage_limits, require_within_limits
 from cinderbank.errors import InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB
+from cinderbank.mappings import value_at
 from cinderbank.restore.placement import PlacementRequest, choose_placement
 from cinderbank.runs.quota import Allocation, QuotaNeed
 

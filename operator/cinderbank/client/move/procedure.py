@@ -20,7 +20,7 @@ from typing import TypeVar
 from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import ObjectProblem, explain_reason, find_problems, has_succeeded, is_stalled
 from cinderbank.client.cancellation import cancel
-from cinderbank.client.cluster import title, value_at
+from cinderbank.client.cluster import title
 from cinderbank.client.creation import create_once
 from cinderbank.client.move import backups
 from cinderbank.client.move.model import NamespacePlan
@@ -47,6 +47,7 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.mappings import value_at
 from cinderbank.runs.state import required
 
 SOURCE_CHANGED = "SourceChanged"

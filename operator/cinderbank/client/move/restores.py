@@ -11,8 +11,8 @@ from cinderbank.client.pvc import operator_managed
 from cinderbank.client.pvc.disaster_recovery import build_reservation
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_set_members, digest
 from cinderbank.client.restore.dry_run import PlannedRestore
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import MOVE_ORDER_PREFIX, ORDER_LABEL, PvcMode
 
 

@@ -11,7 +11,7 @@ from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBa
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_cluster import catalog_warnings, list_in_cluster
 from cinderbank.client.catalog.sync import sync_and_wait
-from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, value_at
+from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster
 from cinderbank.client.grants import needs_grant
 from cinderbank.client.move.direction import Ancestry
 from cinderbank.client.move.projects import Project, Projects
@@ -24,6 +24,7 @@ from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path
+from cinderbank.mappings import value_at
 
 
 def workloads_using(cluster: Cluster, pvcs: Collection[str]) -> list[str]:

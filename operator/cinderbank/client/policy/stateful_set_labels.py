@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.policy.descriptions import format_labels
 from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import pvc_path
+from cinderbank.mappings import value_at
 
 
 def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:

@@ -11,9 +11,9 @@ from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import RetentionSpec, VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import default_rpo
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, InvalidSpec
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.model import ApiModel
 
 MAX_ATTEMPTS = 5

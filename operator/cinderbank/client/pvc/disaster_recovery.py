@@ -12,9 +12,9 @@ from cinderbank.bank.catalog.selector import Point, group_by_volume
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_named_restore, with_reclaim_default
 from cinderbank.client.restore.dry_run import PlannedRestore
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.pvc.interface import is_object_name

@@ -16,7 +16,7 @@ from cinderbank.bank.catalog.run_choice import RunChoice, last_snapshot_at
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_backup_id
 from cinderbank.client.advice import ObjectProblem, explain_reason
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import disaster_recovery
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.choice import as_of_option
@@ -25,6 +25,7 @@ from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import Forbidden
 from cinderbank.facts import RunBackup
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.mappings import value_at
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 from cinderbank.time_format import format_time
 

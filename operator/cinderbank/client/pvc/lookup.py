@@ -8,12 +8,13 @@ from contextlib import contextmanager
 from typing import NamedTuple
 from urllib.parse import quote
 
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import size_gib
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.kube.pvc.client import quantity_bytes
+from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.creator import creator_tags, recorded_owner
 
 

@@ -8,7 +8,6 @@ from dataclasses import asdict, dataclass, replace
 from cinderbank.api.volume_restore import ResolvedStatus, RestoreSelector
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.cluster import value_at
 from cinderbank.client.pvc.preflight import Preflight
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import PlannedRestore, with_excluded_warnings
@@ -16,6 +15,7 @@ from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure, size_gib
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.mappings import value_at
 
 
 def is_of_namespace(point: Point, namespace: str) -> bool:

@@ -14,8 +14,8 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.restore.dry_run import PlannedRestore
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import format_names
+from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.pvc.creator import Creator, CreatorKind, infer_creator, recorded_owner
 from cinderbank.runs.pvc.metadata import PvcMetadata

@@ -35,11 +35,11 @@ from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup
 from cinderbank.client.restore.plan import RestorePlan, reminders_of
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
 from cinderbank.client.run_specs import pvc_spec, requested_pvcs
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.standby_backups import recovery_points
+from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.standby_state import AHEAD_OF_BANK
 from cinderbank.time_format import format_time

@@ -32,11 +32,12 @@ from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup
 from cinderbank.client.restore.plan import EarlierRollback, RestorePlan
 from cinderbank.client.restore.requests import InPlaceRequest, RollbackRequest, UndoRequest, require_one_volume
 from cinderbank.client.run_specs import old_namespace, pvc_spec, requested_pvcs
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import without_leader
+from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"

@@ -11,12 +11,13 @@ from dataclasses import dataclass
 
 from cinderbank.api.protection_status import RetainedVolume
 from cinderbank.api.view import BackupBank, VolumeRestore
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.rollbacks import RestoreHistory
 from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path
 from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, quantity_bytes
+from cinderbank.mappings import value_at
 
 _DELETE_POLICY = json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
 

@@ -27,9 +27,10 @@ from cinderbank.api.view import EPOCH, VolumeRestore, or_empty, view_as
 from cinderbank.api.volume_restore import BankSource, PvcTarget, RollbackStatus, VolumeRestoreSpec
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import title
-from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.mappings import deep_merge
 from cinderbank.model import API_VERSION, GROUP
 from cinderbank.restore.pvc_state import ORDER_LABEL, PvcMode, RollbackDecision, RollbackStage
 from cinderbank.runs.state import TERMINAL_PHASES

@@ -34,11 +34,11 @@ from cinderbank.client.restore.server_plan import restored_from
 from cinderbank.client.restore.server_selection import KEEPS_BACKUPS, ServerCatalog, ServerSelection
 from cinderbank.client.restore.servers import ServerMember, ServerSet
 from cinderbank.client.run_specs import restore_spec
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec, format_count, format_names
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import RESTORED_BACKUP_ID, RESTORED_FROM
+from cinderbank.mappings import deep_merge
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.work_queue import CONFLICT_SECONDS
+from cinderbank.mappings import value_at
 from cinderbank.ports.clock import Clock
 
 FIRST_BANK_TIMEOUT = timedelta(minutes=5)
@@ -42,9 +43,9 @@ _PATHS = {
 def missing_references(raw: Raw) -> list[str]:
     """Return the paths of the references that an object needs and lacks."""
     paths = _PATHS.get(raw["kind"], ())
-    if raw["kind"] == VOLUME_RESTORE and not _value_at(raw, "spec.source.bank"):
+    if raw["kind"] == VOLUME_RESTORE and not value_at(raw, "spec.source.bank"):
         paths = paths[1:]
-    return [each for each in paths if not _value_at(raw, each)]
+    return [each for each in paths if not value_at(raw, each)]
 
 
 def set_default_references(
@@ -57,7 +58,7 @@ def set_default_references(
     missing = missing_references(raw)
     paths = _PATHS[key.kind]
     banks = {it.metadata.name: it.spec for it in map(BackupBank, api.list_all(kind_path(BACKUP_BANK, key.namespace)))}
-    named = _value_at(raw, paths[0]).get("name") or _value_at(raw, paths[-1]).get("clusterBank")
+    named = value_at(raw, f"{paths[0]}.name") or value_at(raw, f"{paths[-1]}.clusterBank")
     choices = _candidate_banks(banks, named)
     age = clock.now() - (AnyKind(raw).metadata.creation_timestamp or EPOCH)
     if not choices and has_cluster_bank() and age < FIRST_BANK_TIMEOUT:
@@ -84,7 +85,3 @@ def _candidate_banks(banks: Mapping[str, BackupBankSpec], named: str | None) -> 
     copy_targets = {each.copy_to.name for each in banks.values() if each.copy_to}
     primary = [name for name, each in banks.items() if each.at is None and name not in copy_targets]
     return primary or [*banks]
-
-
-def _value_at(raw: Raw, path: str) -> Raw:
-    return reduce(lambda part, name: part.get(name) or {}, path.split("."), raw)

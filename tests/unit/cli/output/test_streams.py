@@ -25,8 +25,8 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli import registry
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.mappings import deep_merge
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fakes.s3_server import error

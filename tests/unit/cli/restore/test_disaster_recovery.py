@@ -12,8 +12,8 @@ from cinderbank.cli.command import parse
 from cinderbank.cli.restore.command import restore
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
+from cinderbank.mappings import deep_merge
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
