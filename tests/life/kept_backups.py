@@ -1,6 +1,7 @@
 """Scenes in which a requested run, a rollback or a team's policy must not cost a backup."""
 
 from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
+from cinderbank.bank.metadata.state import read_live_commit
 from cinderbank.kube.paths import object_path
 from tests.life import cluster_restore
 from tests.life.clock import DAY, HOUR, MINUTE
@@ -168,27 +169,32 @@ def a_deleted_backup_leaves_the_copies_of_its_spec(site):
     """At the upgrade, one copy is complete and another is in progress."""
     for name, data in SECRETS.items():
         site.add_secret("team", name, data)
+    s3 = {field: value for field, value in SPEC["bank"]["s3"].items() if field != "prefix"}
     for name in ("own", "far"):
-        site.create("BackupBank", "team", name, SPEC["bank"] | {"s3": SPEC["bank"]["s3"] | {"bucket": name}})
+        site.create("BackupBank", "team", name, SPEC["bank"] | {"s3": s3 | {"bucket": name}})
     site.edit("BackupBank", "team", "own", copyTo={"name": "far"})
     spec = {"bankRef": {"name": "own"}, "cloudCredentialsRef": SPEC["cloudCredentialsRef"], "deletionPolicy": "Delete"}
     site.create(BACKUP, "team", "old", spec | {"source": {"volumeID": site.volume("team", "data").id}})
     site.run(10 * MINUTE)
-    site.edit("BackupBank", "team", "own", copyTo=None)
     backup_id = site.get(BACKUP, "team", "old")["status"]["backupID"]
+    assert _is_in_bank(site, "far", backup_id)
+    site.edit("BackupBank", "team", "own", copyTo=None)
     phases = {"far": "Completed", "near": "Copying"}
     entry = {"backupID": backup_id, "reason": "Copying", "message": ""}
     copies = [entry | {"bank": name, "phase": phase} for name, phase in phases.items()]
     site.edit(BACKUP, "team", "old", copies=[{"bankRef": {"name": name}} for name in phases])
-    site.kube.merge_patch(f"{object_path(BACKUP, 'team', 'old')}/status", {"status": {"copies": copies}})
+    site.kube.merge_patch(object_path(BACKUP, "team", "old"), {"status": {"copies": copies}})
     site.run(MINUTE)
     backup = VolumeBackup(site.get(BACKUP, "team", "old"))
     assert (backup.holds("Copied"), [each.bank for each in backup.status.copies]) == (False, ["far"])
 
     _run(site, "delete backup/old -n team --yes")
     assert site.kube.get(object_path(BACKUP, "team", "old")) is None
-    assert backup_id not in site.command("bank", "list", "-n", "team", "--bank", "own", "-o", "json").out
-    assert backup_id in site.command("bank", "list", "-n", "team", "--bank", "far", "-o", "json").out
+    assert (_is_in_bank(site, "own", backup_id), _is_in_bank(site, "far", backup_id)) == (False, True)
+
+
+def _is_in_bank(site, bucket, backup_id):
+    return read_live_commit(site.stores[bucket], "site-a", backup_id, site.volume("team", "data").id) is not None
 
 
 def the_rules_of_the_cluster_outlast_an_edit_of_the_default_policy(site):
