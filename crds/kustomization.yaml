@@ -1,5 +1,4 @@
 # The CustomResourceDefinitions alone: kubectl apply -k crds/
-# Successor: deploy/cinderbank.yaml and the chart, which both include them.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

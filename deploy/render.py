@@ -85,28 +85,23 @@ def manifests(helm: str) -> dict[str, str]:
 def kustomize_resources(helm: str) -> dict[str, str]:
     """kustomize lets a folder use neither a file nor a kustomization above it, so each folder has its objects."""
     chart = rendered(helm, *CLAIMS, "image.repository=cinderbank")
-    whole = "deploy/cinderbank.yaml, or the chart"
     # Without a namespace, the account of a RoleBinding is that of its own, wherever a kustomization puts it.
     own_rights = chart.of("jobs", "replicas", "running").replace(f"  namespace: {NAMESPACE}\n", "")
     files = {
-        "base/namespace.yaml": (whole, NAMESPACE_OBJECT),
-        "base/service-account.yaml": (whole, chart.of("operator", kind="ServiceAccount")),
-        "base/service.yaml": (whole, chart.of("operator", kind="Service")),
-        "base/deployment.yaml": (whole, chart.of("operator", kind="Deployment")),
-        "base/jobs-and-lease.yaml": (whole, own_rights),
-        "overlays/namespaced/role.yaml": ("the chart with namespaces={...}", as_role(chart.of("rights"))),
-        "overlays/namespaced/watch-claims.yaml": (
-            "the chart with namespaces={...} and persistentVolumes=true",
-            as_role(chart.of("watch-claims")),
-        ),
+        "base/namespace.yaml": NAMESPACE_OBJECT,
+        "base/service-account.yaml": chart.of("operator", kind="ServiceAccount"),
+        "base/service.yaml": chart.of("operator", kind="Service"),
+        "base/deployment.yaml": chart.of("operator", kind="Deployment"),
+        "base/jobs-and-lease.yaml": own_rights,
+        "overlays/namespaced/role.yaml": as_role(chart.of("rights")),
+        "overlays/namespaced/watch-claims.yaml": as_role(chart.of("watch-claims")),
         "overlays/namespaced/replace-claims.yaml": (
-            "the chart with namespaces={...} and replaceClaims=true",
-            chart.of("replace-volumes", "swap-guard") + as_role(chart.of("replace-claims")),
+            chart.of("replace-volumes", "swap-guard") + as_role(chart.of("replace-claims"))
         ),
         # Without the watch of claims: the operator beside it may serve single namespaces.
-        "persistent-volumes/operator.yaml": ("deploy/persistent-volumes.yaml", chart.of("persistent-volumes")),
+        "persistent-volumes/operator.yaml": chart.of("persistent-volumes"),
     }
-    return {name: f"{RENDERED}# Successor: {to}.\n{without_namespace(text)}" for name, (to, text) in files.items()}
+    return {name: RENDERED + without_namespace(text) for name, text in files.items()}
 
 
 def as_role(text: str) -> str:

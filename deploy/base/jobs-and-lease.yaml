@@ -1,5 +1,4 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
-# Successor: deploy/cinderbank.yaml, or the chart.
 ---
 # Source: cinderbank/templates/running.yaml
 # The operator records the number of unfinished backups and restores, and of ClusterBackupBanks, here.

@@ -1,5 +1,4 @@
 # The operator, without permissions in the namespaces that it serves: overlays/namespaced adds them.
-# Successor: deploy/cinderbank.yaml, or the chart.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: cinderbank-system

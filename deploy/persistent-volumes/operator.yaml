@@ -1,5 +1,4 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
-# Successor: deploy/persistent-volumes.yaml.
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1

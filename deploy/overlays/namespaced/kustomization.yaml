@@ -5,7 +5,6 @@
 # For PersistentVolumeClaims: kubectl apply -k deploy/persistent-volumes, and in each namespace
 #   kubectl -n NAMESPACE apply -f watch-claims.yaml      (new PVCs that name a policy are populated immediately)
 #   kubectl -n NAMESPACE apply -f replace-claims.yaml    (rollbacks; it also has the objects for the whole cluster)
-# Successor: the chart with namespaces={...}.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: cinderbank-system

@@ -1,4 +1,4 @@
-# The namespaces that the operator serves. Successor: the chart with namespaces={...}.
+# The namespaces that the operator serves.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,4 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
-# Successor: the chart with namespaces={...} and replaceClaims=true.
 ---
 # Source: cinderbank/templates/replace-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,5 +1,4 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
-# Successor: the chart with namespaces={...}.
 ---
 # Source: cinderbank/templates/rights.yaml
 # The RBAC permissions of the operator in the namespaces that it serves.

@@ -1,5 +1,4 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
-# Successor: the chart with namespaces={...} and persistentVolumes=true.
 ---
 # Source: cinderbank/templates/watch-claims.yaml
 apiVersion: rbac.authorization.k8s.io/v1

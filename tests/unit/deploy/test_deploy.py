@@ -91,12 +91,6 @@ def test_the_kustomization_of_the_crds_has_them_all() -> None:
     assert listing["resources"] == sorted(f"{resource.crd_name}.yaml" for resource in ALL_RESOURCES)
 
 
-def test_each_file_of_the_earlier_layout_names_its_successor() -> None:
-    folders = ("base", "overlays", "persistent-volumes")
-    paths = [ROOT / "crds/kustomization.yaml", *(path for each in folders for path in (DEPLOY / each).rglob("*.yaml"))]
-    assert [path for path in paths if "Successor: " not in path.read_text()] == []
-
-
 # Rights.
 
 
