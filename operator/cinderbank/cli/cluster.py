@@ -12,7 +12,7 @@ from typing import TextIO
 from cinderbank.cli import kube_context
 from cinderbank.cli.command import Option, pair_option
 from cinderbank.cli.option_types import ClusterOptions
-from cinderbank.cli.output.formats import clean
+from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.cli.suggestions import COMMAND, complete_commands, shell_line
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, parse_credentials
@@ -58,8 +58,8 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
     )
     for label, value in lines:
         if value:
-            # NULs keep a command on one line, so that it can be pasted. `clean` has removed all other NULs.
-            text = COMMAND.sub(lambda found: found[0].replace(" ", "\0"), clean(f"{label:<{width - 1}} {value}"))
+            # NULs keep a command on one line, so that it can be pasted. `to_printable` has removed all other NULs.
+            text = COMMAND.sub(lambda found: found[0].replace(" ", "\0"), to_printable(f"{label:<{width - 1}} {value}"))
             print(*(line.replace("\0", " ") for line in wrapper.wrap(text)), sep="\n", file=file, flush=True)
 
 

@@ -12,8 +12,8 @@ from cinderbank.cli.command import CLUSTER, OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import find_objects
 from cinderbank.cli.option_types import ClusterOptions, OutputOptions
-from cinderbank.cli.output.formats import clean, print_json, say
-from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.output.formats import print_json, say
+from cinderbank.cli.output.sanitize import Verbatim, to_printable
 from cinderbank.cli.time_options import parse_moment
 from cinderbank.client.cluster import Cluster, has_ended, title
 from cinderbank.client.diagnostics.object_logs import LogLine, collect_log
@@ -103,6 +103,6 @@ def _follow_log(cluster: Cluster, raw: Raw | None, printed: set[LogLine]) -> Non
 def _print_lines(lines: list[LogLine]) -> None:
     for line in lines:
         when = format_time(line.time) if line.time else ""
-        message = "\n    ".join(map(clean, line.message.split("\n")))
-        print(Verbatim(clean(f"{when:<20}  {line.source}  {line.level:<7}  ") + message))
+        message = "\n    ".join(map(to_printable, line.message.split("\n")))
+        print(Verbatim(to_printable(f"{when:<20}  {line.source}  {line.level:<7}  ") + message))
     sys.stdout.flush()

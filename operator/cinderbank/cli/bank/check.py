@@ -23,7 +23,8 @@ from cinderbank.cli.bank_config.location import BankPlace, ClusterBank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel_case, clean
+from cinderbank.cli.output.formats import camel_case
+from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
@@ -197,7 +198,7 @@ def defect_document(flaw: Defect) -> dict[str, Any]:
 def _print_summary(checker: Checker, defects: Sequence[Defect]) -> None:
     tally, plan = checker.tally, checker.plan
     for defect in defects:
-        print(clean(defect.problem))
+        print(to_printable(defect.problem))
     if tally.flaws + tally.flaws_unchecked > len(defects):
         print("and more; `cinderbank bank repair` lists them all")
     if defects:

@@ -22,6 +22,7 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
+from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.errors import InvalidSpec
 from cinderbank.time_format import format_time
 
@@ -122,7 +123,7 @@ def _history_row(backup: BackupHistory) -> dict[str, Any]:
 
 def _print_summary(facts: dict[str, Any], damage_began: datetime | None) -> None:
     if damage_began:
-        print(formats.clean(f"The damage began at {format_time(damage_began)}, with {facts['firstObject']}."))
+        print(to_printable(f"The damage began at {format_time(damage_began)}, with {facts['firstObject']}."))
     else:
         print("No version shows that an object of a backup was overwritten, or deleted before the backup was.")
     if facts["beforeDamage"] not in (None, facts["at"]):

@@ -20,7 +20,7 @@ from cinderbank.cli.bank_config.location import BankPlace
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import clean
+from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.errors import InvalidSpec
 
 _ADVICE = re.compile(rf"(?:, and |; (?:(?!, and )[^;])*){re.escape(REPAIR)}[^;]*$")
@@ -73,7 +73,7 @@ def repair(arguments: RepairOptions) -> int:
                 bar.clear()
                 verb = "not repaired" if not defect.mendable else "repaired" if runs else "to repair"
                 problem = _ADVICE.sub("", defect.problem) if runs and defect.mendable else defect.problem
-                print(clean(f"{verb}: {problem}"))
+                print(to_printable(f"{verb}: {problem}"))
     repairable = sum(defect.mendable for defect in found) + bool(rebuilt)
     remaining = len(found) + bool(rebuilt) - repairable
     if as_json:

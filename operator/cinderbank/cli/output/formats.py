@@ -36,21 +36,16 @@ _HEADINGS = {
 Row = Mapping[str, Any]
 
 
-def clean(text: str) -> str:
-    """Replace control characters in a text from a bank, so that it cannot move the cursor of the terminal."""
-    return to_printable(text)
-
-
 def say(text: str) -> None:
     """Print a message that is not part of the result on stderr, with control characters replaced."""
-    print(clean(text), file=sys.stderr, flush=True)
+    print(to_printable(text), file=sys.stderr, flush=True)
 
 
 def say_verbatim(text: str) -> None:
     """Like `say`, for a text with names or a shell command: nothing in it is taken for advice and rewritten, and its
     continuation lines are kept."""
     continuation = " \\\n"
-    print(Verbatim(continuation.join(map(clean, text.split(continuation)))), file=sys.stderr, flush=True)
+    print(Verbatim(continuation.join(map(to_printable, text.split(continuation)))), file=sys.stderr, flush=True)
 
 
 def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) -> None:
@@ -98,12 +93,12 @@ def _format_cell(name: str, value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, list):
-        return clean(", ".join(map(str, value)))
-    return format_binary_size(value) if name.lower().endswith("bytes") else clean(str(value))
+        return to_printable(", ".join(map(str, value)))
+    return format_binary_size(value) if name.lower().endswith("bytes") else to_printable(str(value))
 
 
 def print_fields(document: Row) -> None:
-    fields = {clean(name): _format_cell(name, value) for name, value in _flatten(document)}
+    fields = {to_printable(name): _format_cell(name, value) for name, value in _flatten(document)}
     width = max(map(len, fields)) + 1
     for name, value in fields.items():
         print(f"{name + ':':<{width}}  {value}")

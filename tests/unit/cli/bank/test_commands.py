@@ -301,9 +301,10 @@ def test_an_encrypted_bank_needs_the_files_of_its_keys(
 
 
 def test_names_of_a_bank_do_not_move_the_cursor(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
-    from cinderbank.cli.output.formats import clean, print_table
+    from cinderbank.cli.output.formats import print_table
+    from cinderbank.cli.output.sanitize import to_printable
 
-    assert clean("a\x1b[2Jb\nc\u202e") == "a?[2Jb?c?"
+    assert to_printable("a\x1b[2Jb\nc\u202e") == "a?[2Jb?c?"
     print_table("a b", [{"a": "x\x1b", "b": "y"}])
     assert "\x1b" not in capsys.readouterr().out
 
