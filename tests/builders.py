@@ -34,11 +34,11 @@ def identity(**changes: Any) -> RunIdentity:
 
 
 def backup_request(**changes: Any) -> BackupRequest:
-    return replace(BackupRequest(VolumeId("source"), None, "nightly"), **changes)
+    return replace(BackupRequest(volume_id=VolumeId("source"), volume_name=None, backup_name="nightly"), **changes)
 
 
 def restore_request(**changes: Any) -> RestoreRequest:
-    return replace(RestoreRequest(BACKUP_ID, "", bank_name="main"), **changes)
+    return replace(RestoreRequest(backup_id=BACKUP_ID, volume_name="", bank_name="main"), **changes)
 
 
 def backup_record(**changes: Any) -> Record:
@@ -52,11 +52,13 @@ def restore_record(**changes: Any) -> Record:
 
 
 def volume(**changes: Any) -> VolumeFacts:
-    return replace(VolumeFacts(VolumeId("source"), "db", "in-use", 1, volume_type="ssd"), **changes)
+    return replace(
+        VolumeFacts(id=VolumeId("source"), name="db", status="in-use", size_gib=1, volume_type="ssd"), **changes
+    )
 
 
 def temporary_volume(status: str = "available", **changes: Any) -> VolumeFacts:
-    return replace(VolumeFacts(VolumeId("temp"), "cinderbank", status, 1), **changes)
+    return replace(VolumeFacts(id=VolumeId("temp"), name="cinderbank", status=status, size_gib=1), **changes)
 
 
 def snapshot(status: str = "available", **changes: Any) -> SnapshotFacts:
@@ -66,7 +68,7 @@ def snapshot(status: str = "available", **changes: Any) -> SnapshotFacts:
 
 def image(status: str = "active", **changes: Any) -> ImageFacts:
     size = GIB if status == "active" else None
-    return replace(ImageFacts(ImageId("image"), "i", status, size_bytes=size), **changes)
+    return replace(ImageFacts(id=ImageId("image"), name="i", status=status, size_bytes=size), **changes)
 
 
 def intent(step: str, *, at: datetime = LONG_AGO, **changes: Any) -> StepIntent:

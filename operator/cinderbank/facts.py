@@ -46,7 +46,7 @@ class VolumeEncryption:
         return f"{self.provider}, {self.cipher}, {self.key_size_bits} bits"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeFacts:
     id: VolumeId
     name: str
@@ -65,10 +65,10 @@ class VolumeFacts:
     """Set only for an encrypted volume that is backed up, or whose key is stored with its backup."""
     server_ids: tuple[str, ...] = ()
     """The servers that it is attached to."""
-    attachment_ids: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
-    updated_at: str = field(default="", compare=False, kw_only=True)
+    attachment_ids: tuple[str, ...] = field(default=(), compare=False)
+    updated_at: str = field(default="", compare=False)
     """Cinder's timestamp, verbatim. It changes with the volume's status, and therefore with each attachment."""
-    source_volume_id: VolumeId | None = field(default=None, compare=False, kw_only=True)
+    source_volume_id: VolumeId | None = field(default=None, compare=False)
     """The volume that Cinder has cloned this one from."""
 
     @property
@@ -119,7 +119,7 @@ class SnapshotFacts:
     created_at: datetime | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ImageFacts:
     """A Glance image (GET /v2/images/{id}). Sizes and hash are None until it is `active`."""
 
@@ -137,12 +137,12 @@ class ImageFacts:
     """Property cinder_encryption_key_id: id of the secret that decrypts the image's data."""
     owns_key: bool = False
     """True if Glance should delete that secret together with the image (policy on_image_deletion)."""
-    min_disk_gib: int = field(default=0, compare=False, kw_only=True)
-    properties: Mapping[str, str] = field(default_factory=dict, compare=False, kw_only=True)
+    min_disk_gib: int = field(default=0, compare=False)
+    properties: Mapping[str, str] = field(default_factory=dict, compare=False)
     """The custom properties and min_ram. Read only for an image of a server."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServerFacts:
     id: str
     name: str
@@ -151,13 +151,13 @@ class ServerFacts:
     availability_zone: str = ""
     volume_ids: tuple[VolumeId, ...] = ()
     metadata: Mapping[str, str] = field(default_factory=dict)
-    has_image: bool = field(default=False, compare=False, kw_only=True)
+    has_image: bool = field(default=False, compare=False)
     """Nova also shows an image for some servers that boot from a volume; see `Nova.has_root_disk`."""
-    task_state: str | None = field(default="", compare=False, kw_only=True)
+    task_state: str | None = field(default="", compare=False)
     """Empty if the server is idle, and None if the cloud hides it."""
-    disk_gib: int = field(default=0, compare=False, kw_only=True)
+    disk_gib: int = field(default=0, compare=False)
     """The flavor's root disk, or 0 if it is unknown or follows the image."""
-    created_at: datetime | None = field(default=None, compare=False, kw_only=True)
+    created_at: datetime | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +176,7 @@ class Attachment:
     is_boot: bool
     whole_server: str | None = None
     """The `backup.server_metadata.ServerDescription` as JSON, if this is the server's only volume."""
-    gap: str = field(default="", kw_only=True)
+    gap: str = ""
     """A warning about what `whole_server` lacks."""
 
 
@@ -199,7 +199,7 @@ class Device:
     encrypted: bool = False
     """True if Cinder encrypts the volume. The device has the plain text."""
     path: str = "/dev/cinderbank-volume"
-    clone_of: VolumeId | None = field(default=None, kw_only=True)
+    clone_of: VolumeId | None = None
     """Set if the volume is a clone of that volume, so that a restore writes only what differs."""
     LIBRARY_BYTES = 0
 
@@ -421,7 +421,7 @@ class TransferSucceeded:
     """For a drill: true if every byte of the scratch volume was compared with the backup."""
     different: LostRanges | None = None
     """For a drill: the chunks that differ. None if all bytes are the same."""
-    update: StandbyUpdateResult | None = field(default=None, kw_only=True)
+    update: StandbyUpdateResult | None = None
 
 
 TransferFacts = JobAbsent | JobRunning[TransferProgress] | TransferSucceeded | JobFailed
@@ -438,7 +438,7 @@ class Condition:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BackupSelector:
     """Criteria that must all match. At least one of `volume_id`, `volume_name`, `backup_name` and `tags` is set."""
 
@@ -452,7 +452,7 @@ class BackupSelector:
     """The snapshot must not be later than this. None means now."""
     require_verified: bool = False
     """Only select a backup whose index is valid and whose chunks all exist, checked at that moment."""
-    with_history: bool = field(default=False, kw_only=True)
+    with_history: bool = False
     """Also read `SelectedBackup.history`."""
 
 
@@ -516,7 +516,7 @@ class SelectedBackup:
     """What was searched, for the user."""
     warnings: tuple[RunWarning, ...] = ()
     """Newer backups that were skipped, and other volumes that the user may have meant."""
-    history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
+    history: tuple[RunBackup, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -530,7 +530,7 @@ class SelectionFailure:
 Selection = SelectedBackup | SelectionFailure
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ResolvedBackup:
     """The backup that spec.source was resolved to. It is determined once and then kept."""
 
@@ -542,7 +542,7 @@ class ResolvedBackup:
     reason: str
     message: str
     warnings: tuple[RunWarning, ...] = ()
-    history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
+    history: tuple[RunBackup, ...] | None = None
 
 
 class PointKey(NamedTuple):

@@ -401,7 +401,7 @@ LOCKED_UNTIL_COLUMN = Column(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Resource:
     kind: str
     plural: str
@@ -414,7 +414,7 @@ class Resource:
     """The status of a new object, before the operator has seen it."""
     watched: bool = True
     """False for a kind that kopf does not watch: the operator does not work on it, or must run without access to it."""
-    is_namespaced: bool = field(default=True, kw_only=True)
+    is_namespaced: bool = True
 
     @property
     def crd_name(self) -> str:

@@ -43,8 +43,18 @@ CINDERBANK = f"exec {quote(sys.executable)} -P -m cinderbank"
 
 def backup_of(disk: Path, backup_id: BackupId) -> BackupTransfer:
     device = _device(disk)
-    volume = VolumeFacts(VOLUME, "bench", "available", max(1, device.size_bytes >> 30))
-    return BackupTransfer(SITE, backup_id, 1, device, device.size_bytes, volume, "bench", "", datetime.now(UTC))
+    volume = VolumeFacts(id=VOLUME, name="bench", status="available", size_gib=max(1, device.size_bytes >> 30))
+    return BackupTransfer(
+        site=SITE,
+        backup_id=backup_id,
+        attempt=1,
+        image=device,
+        size_bytes=device.size_bytes,
+        source=volume,
+        backup_name="bench",
+        description="",
+        snapshot_at=datetime.now(UTC),
+    )
 
 
 def restore_into(target: Path, size_bytes: int, backup_id: BackupId) -> RestoreTransfer:

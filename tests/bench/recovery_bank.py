@@ -65,7 +65,7 @@ def _write_run(bank: StoredBank, pvcs: Mapping[str, Pvc]) -> None:
             attempt=1,
             image=glance.show(str(uuid.uuid4())),
             size_bytes=GIB,
-            source=VolumeFacts(volume_id, f"pv-{volume_id}", "in-use", 1),
+            source=VolumeFacts(id=volume_id, name=f"pv-{volume_id}", status="in-use", size_gib=1),
             backup_name=name,
             description="",
             snapshot_at=now,
@@ -97,7 +97,14 @@ class _OneImage:
     vdi: bytes
 
     def show(self, image_id: str) -> ImageFacts:
-        return ImageFacts(image_id, "image", "active", "vdi", len(self.vdi), GIB)
+        return ImageFacts(
+            id=image_id,
+            name="image",
+            status="active",
+            disk_format="vdi",
+            size_bytes=len(self.vdi),
+            virtual_size_bytes=GIB,
+        )
 
     @contextmanager
     def download(self, image_id: str, size_bytes: int, block_bytes: int = MIB) -> Iterator[Iterator[bytes]]:

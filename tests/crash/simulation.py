@@ -50,16 +50,16 @@ class Site:
 
     def world(self) -> ReconcileContext:
         return ReconcileContext(
-            self.stored.open(),
-            self.clock,
-            FakeCinder(self.cloud),
-            FakeGlance(self.cloud),
-            self.bank,
-            self.transfers,
-            self.identities,
-            "site-a",
-            self.claims,
-            FakeKeyManager(self.cloud),
+            records=self.stored.open(),
+            clock=self.clock,
+            cinder=FakeCinder(self.cloud),
+            glance=FakeGlance(self.cloud),
+            bank=self.bank,
+            transfers=self.transfers,
+            identities=self.identities,
+            site="site-a",
+            claims=self.claims,
+            key_manager=FakeKeyManager(self.cloud),
             ceph=self.ceph,
             devices=self.transfers.devices,
         )
@@ -85,7 +85,15 @@ class BackupSimulation(Site):
         self.stored.change(replace(record, request=replace(record.request, **changes)))
 
 
-OLD = VolumeFacts(VolumeId("old"), "db", "", 1, volume_type="ssd", availability_zone="nova", metadata={"app": "shop"})
+OLD = VolumeFacts(
+    id=VolumeId("old"),
+    name="db",
+    status="",
+    size_gib=1,
+    volume_type="ssd",
+    availability_zone="nova",
+    metadata={"app": "shop"},
+)
 
 
 class RestoreSimulation(Site):

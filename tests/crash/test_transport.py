@@ -62,7 +62,7 @@ def with_earlier(simulation: BackupSimulation, *, used: float, content: str = "d
         True,
         content=content,
         size_bytes=GIB,
-        source=VolumeFacts(volume_id, "db", "", 1),
+        source=VolumeFacts(id=volume_id, name="db", status="", size_gib=1),
         data_bytes=int(GIB * used),
     )
 

@@ -139,10 +139,10 @@ class Image:
         active = self.status == "active"
         task = {"os_glance_import_task": "task"} if self.is_importing else {}
         return ImageFacts(
-            self.id,
-            self.name,
-            self.status,
-            self.disk_format,
+            id=self.id,
+            name=self.name,
+            status=self.status,
+            disk_format=self.disk_format,
             size_bytes=size if active else None,
             virtual_size_bytes=self.full_size_bytes if active and self.inspected else None,
             created_at=self.created_at,
@@ -258,7 +258,7 @@ class FakeCloud:
         """Add a server that boots from an image, and return its ID."""
         server_id, volume_ids = server_id or self.new_id("server"), tuple(each.id for each in volumes)
         self.servers[server_id] = ServerFacts(
-            server_id, name, "project", volume_ids=volume_ids, has_image=True, disk_gib=1
+            id=server_id, name=name, project_id="project", volume_ids=volume_ids, has_image=True, disk_gib=1
         )
         self.root_disks[server_id] = RootDisk(content)
         for each in volumes:

@@ -64,7 +64,10 @@ class LockedSite:
         bank.open_session(SITE, backup_id, self.volume_id)
         glance.add(IMAGE, self.content)
         asked = backup_transfer(self.content, attempt)
-        source, image = replace(asked.source, id=self.volume_id, name="aged"), ImageFacts(IMAGE, "image", "active")
+        source, image = (
+            replace(asked.source, id=self.volume_id, name="aged"),
+            ImageFacts(id=IMAGE, name="image", status="active"),
+        )
         asked = replace(asked, backup_id=backup_id, source=source, image=image, snapshot_at=bank.now())
         geometry, limits = Geometry(size, CHUNK, self.part_entries, BLOCK), TransferLimits(1, self.in_flight, 2)
         run_backup(asked, bank, glance.api(), ProgressMeter(size, lambda _: None), geometry, limits=limits)

@@ -58,7 +58,7 @@ class Volume:
         asked = replace(
             backup_transfer(self.content, attempt),
             backup_id=backup_id,
-            image=ImageFacts(image_id, "image", "active"),
+            image=ImageFacts(id=image_id, name="image", status="active"),
             snapshot_at=self.snapshot_at,
             tags=self.tags,
         )

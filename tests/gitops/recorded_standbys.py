@@ -45,7 +45,7 @@ FILLED = copy_with(NEW, volume_id=VOLUME, content=CONTENT, recovery_point=CONTEN
 def seen_with(**changes: str) -> StandbyObserved:
     """`changes` apply to the standby volume."""
     tags = {STANDBY_TAG: tag_of(KEY), OWNER_TAG: KEY.uid}
-    volume = VolumeFacts(VOLUME, "standby", "available", 1, metadata=tags, updated_at="then")
+    volume = VolumeFacts(id=VOLUME, name="standby", status="available", size_gib=1, metadata=tags, updated_at="then")
     spec = VolumeStandbySpec.read(SPEC, "spec")
     return StandbyObserved(KEY, spec, False, NOW, (), {VOLUME: replace(volume, **changes)}, ())
 

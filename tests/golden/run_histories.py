@@ -86,7 +86,7 @@ class History:
         keep[RetentionReason.DAILY] = self.random.choice((0, 0, 2, 3))
         deselected = [self.volume_id(name) for name in self.names if name not in self.nightly.selected]
         return RetentionRules(
-            keep,
+            keep=keep,
             min_good=self.random.choice((1, 1, 1, 2)),
             failed_last=self.random.choice((0, 1, 3)),
             max_deletes_per_run=self.random.choice((None, 3, 1000, 1000)),
@@ -162,7 +162,15 @@ class History:
 
     def add_child(self, policy, name, at, fields):
         volume_id = self.volume_id(name)
-        child = Child(child_name(policy.name, volume_id, at), "", volume_id, at, ChildState.GOOD, at, **fields)
+        child = Child(
+            name=child_name(policy.name, volume_id, at),
+            uid="",
+            volume_id=volume_id,
+            run_at=at,
+            state=ChildState.GOOD,
+            point_at=at,
+            **fields,
+        )
         server = None
         server_id = next((each for each, attached in self.servers.items() if name in attached), None)
         if policy.selects_servers and server_id:

@@ -499,7 +499,9 @@ def test_a_full_status_is_kept_to_the_last_field(cluster: Cluster, namespace: Na
         **shared | {"transport": Transport.QCOW2},
         created_volume_id=VolumeId(OTHER_VOLUME),
         image_proven=ImageId("i-1"),
-        resolved=ResolvedBackup(BACKUP, "main", "paris-1", NOW, "NewestThatFits", "of 3"),
+        resolved=ResolvedBackup(
+            backup_id=BACKUP, bank_name="main", site="paris-1", snapshot_at=NOW, reason="NewestThatFits", message="of 3"
+        ),
         placement=VolumePlacement(None, PlacementReason.DEFAULT, "nova", PlacementReason.SAME_NAME, warned),
         plan=DryRunPlan(20, 4096, FreeQuota(1, None), ChunkPresence(9, 9, 1, "p"), warned),
     )

@@ -116,7 +116,7 @@ class CheckedJobs(DirectJobs):
         image_id = self.site.cloud.new_id("image")
         glance.add(image_id, vdi_of((request.extended or request).size_bytes, {0: content.encode()}), None)
         glance.images[image_id].disk_format = "vdi"
-        request = replace(request, image=ImageFacts(image_id, "image", "active", "vdi"))
+        request = replace(request, image=ImageFacts(id=image_id, name="image", status="active", disk_format="vdi"))
         geometry = Geometry(request.size_bytes, access.bank.chunk_bytes)
         content_hash = run_backup(request, self._open(access.bank), glance.api(), meter, geometry)
         return TransferSucceeded(meter.now(), content_hash)
@@ -151,7 +151,9 @@ class TwoTeams(SharedCluster):
         volume = self.volume("shop", "data")
         volume.name, volume.description = "price-list", CANARY
         volume.metadata |= {"owner": "shop", "note": CANARY}
-        self.cloud.servers["server-7"] = ServerFacts("server-7", CANARY, "project", volume_ids=(volume.id,))
+        self.cloud.servers["server-7"] = ServerFacts(
+            id="server-7", name=CANARY, project_id="project", volume_ids=(volume.id,)
+        )
         selected = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["outsider"]}
         bank = {"chunkSizeMiB": 1, "maintenance": {"suspend": True}}
         self.install(bank=bank, namespaceSelector={"matchExpressions": [selected]})

@@ -109,7 +109,7 @@ class RecoverySite(OtherSite):
         self.settings, self.violations = SETTINGS | enabling.get(transport, {}), []
         super().__init__(team, rng or random.Random(2))
         self.cloud.flattens_clones = True
-        self.cloud.servers = {"node": ServerFacts("node", NODE, "project")}
+        self.cloud.servers = {"node": ServerFacts(id="node", name=NODE, project_id="project")}
         drivers = [{"name": DRIVER, "nodeID": "node"}]
         self.kube.create("/apis/storage.k8s.io/v1/csinodes", {"metadata": {"name": NODE}, "spec": {"drivers": drivers}})
         self.kube.apply = self.faults.effect("write_status")(self.kube.apply)

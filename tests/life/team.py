@@ -175,7 +175,7 @@ class Team:
 
     def create_server(self):
         volumes = tuple(each.volume.id for each in self.of("web"))
-        server = ServerFacts(self.cloud.new_id("server"), "web", "project", volume_ids=volumes)
+        server = ServerFacts(id=self.cloud.new_id("server"), name="web", project_id="project", volume_ids=volumes)
         self.cloud.servers = {server.id: server}
         for each in self.of("web"):
             each.volume.server_ids = (server.id,)

@@ -30,7 +30,7 @@ def test_the_pvc_and_the_persistent_volume_of_a_device():
     api = FakeKube()
     context = FakeContext(api=api, devices=DeviceSettings(True, "here"), csi_auth_urls=("keystone",))
     cloud = SimpleNamespace(secret="", name="", auth_url="keystone", has_endpoint_overrides=False)
-    KubeDevices(context, KEY, cloud, None).create(VolumeFacts("volume", "", "available", 1))
+    KubeDevices(context, KEY, cloud, None).create(VolumeFacts(id="volume", name="", status="available", size_gib=1))
     [pvc] = api.list_all("/api/v1/namespaces/here/persistentvolumeclaims")
     [volume] = api.list_all("/api/v1/persistentvolumes")
     assert is_excluded(pvc) and is_excluded(volume)

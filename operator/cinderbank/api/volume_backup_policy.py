@@ -457,7 +457,11 @@ class RetentionSpec(ApiModel):
                 reason="RetentionKeepsNothing",
             )
         return rules_of_retention.RetentionRules(
-            keep, self.min_good, self.failed_last, self.max_deletes_per_run, within
+            keep=keep,
+            min_good=self.min_good,
+            failed_last=self.failed_last,
+            max_deletes_per_run=self.max_deletes_per_run,
+            within=within,
         )
 
     @property

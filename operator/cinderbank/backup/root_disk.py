@@ -95,10 +95,10 @@ def root_disk_of(server: ServerFacts) -> VolumeFacts:
     else:
         status = "busy"
     return VolumeFacts(
-        VolumeId(root_disk_id(server.id)),
-        f"{server.name[:250]}-root",
-        status,
-        max(1, server.disk_gib),
+        id=VolumeId(root_disk_id(server.id)),
+        name=f"{server.name[:250]}-root",
+        status=status,
+        size_gib=max(1, server.disk_gib),
         bootable=True,
         created_at=server.created_at,
         server_ids=(server.id,),

@@ -78,7 +78,7 @@ def check_root_volume(o: BackupObserved, volume: VolumeFacts) -> None:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CreateVolumeFromImage(CreateVolume):
     volume_type: str | None = None
     zone: str | None = None

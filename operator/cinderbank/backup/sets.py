@@ -118,7 +118,7 @@ def member_tags(request: SetRequest, state: SetMemory, backup_id: str) -> dict[s
     return tags
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SetMember:
     """A backup of a set, as its status shows it. It may be out of date."""
 
@@ -136,8 +136,8 @@ class SetMember:
     volume_type: str = ""
     needs_volume: bool = True
     """False if its transport reads the snapshot without a temporary volume."""
-    is_root_disk: bool = field(default=False, kw_only=True)
-    pvc: str = field(default="", kw_only=True)
+    is_root_disk: bool = False
+    pvc: str = ""
     """The name of its PVC, if that is in the set's namespace."""
 
     @property

@@ -69,7 +69,7 @@ def clone_snapshot(o: BackupObserved) -> Step:
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
     create = CreateVolume(snapshot)
     if o.request.root_disk_of:
-        create = CreateVolumeFromImage(snapshot, required(o.memory.source).volume_type or None)
+        create = CreateVolumeFromImage(snapshot, volume_type=required(o.memory.source).volume_type or None)
     return wait_before_retry(o, intents.VOLUME, error) or wait_for_flattening(o) or create
 
 

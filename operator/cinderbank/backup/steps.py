@@ -70,7 +70,7 @@ class AdoptionRequest:
     """True if the spec names the ID."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BackupRequest(Request):
     """The validated VolumeBackup spec, with exactly one of `volume_id`, `volume_name`, `claim_name`, `snapshot_id`."""
 
@@ -91,16 +91,16 @@ class BackupRequest(Request):
     earlier: AdoptionRequest | None = None
     maker_tags: Mapping[str, str] = field(default_factory=dict)
     """The tags that identify the object that created the backup; see `lineage.OBJECT_TAG`."""
-    root_disk_of: str | None = field(default=None, kw_only=True)
+    root_disk_of: str | None = None
     """The ID of a server. `volume_id` is then that of its root disk."""
-    root_disk_volume_type: str | None = field(default=None, kw_only=True)
+    root_disk_volume_type: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
-    locked_until: datetime | None = field(default=None, kw_only=True)
+    locked_until: datetime | None = None
     """The end of the Object Lock retention, according to the commit record."""
     set: SetMemory | None = None
     loss: BackupLoss | None = None
@@ -110,8 +110,8 @@ class BackupMemory(Memory):
     server_description: str | None = None
     adopted: bool | None = None
     ignores_delete: bool | None = None
-    missed_change: str | None = field(default=None, kw_only=True)
-    source_parent: str | None = field(default=None, kw_only=True)
+    missed_change: str | None = None
+    source_parent: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ class SourceParent:
     """True for the snapshot of a delta restore."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BackupObserved(RunObserved):
     request: BackupRequest
     memory: BackupMemory
@@ -141,9 +141,9 @@ class BackupObserved(RunObserved):
     given: SnapshotFacts | None = None
     """The snapshot `snapshot_id`. Observed only until a volume was created from it. It is never in `snapshots`."""
     snapshots: Sequence[SnapshotFacts] = ()
-    source_parent: SourceParent | None = field(default=None, kw_only=True)
+    source_parent: SourceParent | None = None
     """Observed only until the backup requests a temporary volume, and before the commit."""
-    own_snapshot_ids: frozenset[SnapshotId] = field(default=frozenset(), kw_only=True)
+    own_snapshot_ids: frozenset[SnapshotId] = frozenset()
     """The snapshots whose CREATOR_TAG names this object. Observed only just before a job reads from Ceph."""
     bank: BankFacts | None = field(default_factory=BankFacts)
     """None if the bank cannot be read and the clean-up in the cloud continues without it; see bank_error."""
@@ -156,12 +156,12 @@ class BackupObserved(RunObserved):
     """The PVC or server of the source. Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
-    server: ServerFacts | None = field(default=None, kw_only=True)
+    server: ServerFacts | None = None
     """The server `root_disk_of`. Observed only until its image is active."""
-    shares_image_quota: bool = field(default=False, kw_only=True)
+    shares_image_quota: bool = False
     """True if the image of a root disk has failed, and other runs of the project have images."""
-    is_earlier_damaged: bool = field(default=False, kw_only=True)
-    is_bank_read_only: bool = field(default=False, kw_only=True)
+    is_earlier_damaged: bool = False
+    is_bank_read_only: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +214,7 @@ class CreateSnapshot(Effect):
     intent = intents.SNAPSHOT
     durable = True
     volume_id: VolumeId
-    labels: Mapping[str, Any] = field(default_factory=dict, kw_only=True, hash=False)
+    labels: Mapping[str, Any] = field(default_factory=dict, hash=False)
     """Name, description and metadata. A backup passes them to `send` instead."""
 
     def send(self, cinder: Cinder, **labels: Any) -> SnapshotFacts:
@@ -235,7 +235,7 @@ class CreateVolume(Effect):
     intent = intents.VOLUME
     durable = True
     snapshot: SnapshotFacts
-    labels: Mapping[str, Any] = field(default_factory=dict, kw_only=True, hash=False)
+    labels: Mapping[str, Any] = field(default_factory=dict, hash=False)
     """Name, description and metadata. A backup passes them to `send` instead."""
 
     def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
@@ -253,7 +253,7 @@ class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
     image: ImageFacts | Device | RbdVolume
-    extended: ExtendedDisk | None = field(default=None, kw_only=True)
+    extended: ExtendedDisk | None = None
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)

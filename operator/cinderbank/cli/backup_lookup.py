@@ -106,7 +106,7 @@ def _select_newest(
             )
         found = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of))
     elif layout.is_uuid(given.lower()):
-        found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
+        found = bank.select(BackupSelector(volume_id=VolumeId(given.lower()), site=site, as_of=as_of))
     else:
         found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
         if not isinstance(found, SelectedBackup) and found.reason == "NoBackupFits":

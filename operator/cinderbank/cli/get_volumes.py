@@ -239,7 +239,7 @@ def _without_cloud(
         if volume_id := verdict.pvc.volume_id:
             known[volume_id] = {"claim": verdict.label, "status": "bound", "sizeBytes": pvc_sizes.get(verdict.pvc.name)}
     by_id: dict[str, Raw] = {row["volumeID"]: dict(row) for row in rows}
-    policies = backend.policies_of([VolumeFacts(VolumeId(each), "", "", 0) for each in known])
+    policies = backend.policies_of([VolumeFacts(id=VolumeId(each), name="", status="", size_gib=0) for each in known])
     for volume_id, fields in known.items():
         row = by_id.get(volume_id) or _build_row([], "", None)
         by_id[volume_id] = {**row, **fields, "volumeID": volume_id, "policies": policies.get(volume_id, [])}
@@ -281,7 +281,9 @@ def _build_rows(
     for disk in root_disks:  # it may have no backup, or its server a new name
         disks[disk.id] = disk.name
         by_id.setdefault(disk.id, [])
-    policies = backend.policies_of([*present, *(VolumeFacts(VolumeId(key), disks[key], "", 0) for key in disks)])
+    policies = backend.policies_of(
+        [*present, *(VolumeFacts(id=VolumeId(key), name=disks[key], status="", size_gib=0) for key in disks)]
+    )
     rows = [
         _build_row(by_id.pop(each.id, []), each.name, source_pvc({}, each.metadata))
         | {

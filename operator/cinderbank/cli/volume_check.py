@@ -97,7 +97,11 @@ def read_team_disks(cluster: Cluster, bank: BackupBank, exclusion: Exclusion) ->
         label = f"{cluster.namespace}/{pvc.name}"
         is_excluded = exclusion.matches_name(pvc.name) or exclusion.matches_name(label)
         if pvc.volume_id:
-            disks.volumes.append(VolumeFacts(VolumeId(pvc.volume_id), "", "", 0, created_at=created_at.get(pvc.name)))
+            disks.volumes.append(
+                VolumeFacts(
+                    id=VolumeId(pvc.volume_id), name="", status="", size_gib=0, created_at=created_at.get(pvc.name)
+                )
+            )
         elif pvc.reason and pvc.reason not in HARMLESS_STATES and not is_excluded:
             message = f"the volume of PVC {label} is not known ({pvc.reason})"
             disks.gaps[f"claim/{pvc.name}"] = explain_reason(pvc.reason, message)

@@ -19,8 +19,16 @@ def read_recovery_point(point: RecoveryPoint) -> Point | None:
         return None
     if snapshot_at is None:
         return Point(
-            key, begun_at(key.backup_id), unreadable=UnreadableBackup(ready.reason or "Pending", ready.message)
+            key=key, at=begun_at(key.backup_id), unreadable=UnreadableBackup(ready.reason or "Pending", ready.message)
         )
     fault = "" if ready.status == "True" else DAMAGED
-    details = status.volume_name or "", status.backup_name or "", status.tags, status.lineage or {}
-    return Point(key, snapshot_at, *details, fault=fault, fingerprint=status.fingerprint or "")
+    return Point(
+        key=key,
+        at=snapshot_at,
+        name=status.volume_name or "",
+        backup_name=status.backup_name or "",
+        tags=status.tags,
+        metadata=status.lineage or {},
+        fault=fault,
+        fingerprint=status.fingerprint or "",
+    )

@@ -12,7 +12,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -45,7 +45,7 @@ class ProjectKey:
     namespace: str
     secret_name: str
     cloud_name: str
-    cluster_bank: str | None = field(default=None, kw_only=True)
+    cluster_bank: str | None = None
     """If set, the names of the Secret and the cloud are empty."""
 
     @classmethod

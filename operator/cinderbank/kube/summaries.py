@@ -79,7 +79,7 @@ ANY_NAME = "*"
 """In a reference: all other objects of that kind in the namespace."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ResourceSummary:
     generation: int
     deleting: bool
@@ -101,14 +101,14 @@ class ResourceSummary:
     """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
     version: str = ""
     """Only for a BackupBank: changes with its spec and its keys."""
-    is_read_only: bool = field(default=False, kw_only=True)
-    sync_request: str = field(default="", kw_only=True)
-    is_default_policy: bool = field(default=False, kw_only=True)
+    is_read_only: bool = False
+    sync_request: str = ""
+    is_default_policy: bool = False
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
-    banked: BankedBackup | None = field(default=None, kw_only=True)
+    banked: BankedBackup | None = None
     """Only for an intact VolumeBackup in the bank of a ClusterBackupBank."""
-    damaged_bank: str = field(default="", kw_only=True)
+    damaged_bank: str = ""
     """Only for a restore, a drill or a check that has met damage, and so has reported it: the name of its BackupBank."""
 
 

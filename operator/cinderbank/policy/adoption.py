@@ -84,9 +84,13 @@ def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[Back
         if run_at is None or backup.name != child_name(owner.name, volume_id, run_at):
             unproven += not backup.is_tagged and backup.name in ("", owner.backup_name) and volume_id in owner.volumes
         elif backup.namespace or owner.has_volume_of(backup):
-            fields = backup.name, backup.backup_id, volume_id, run_at, ChildState.GOOD, max(run_at, backup.snapshot_at)
             orphan = Child(
-                *fields,
+                name=backup.name,
+                uid=backup.backup_id,
+                volume_id=volume_id,
+                run_at=run_at,
+                state=ChildState.GOOD,
+                point_at=max(run_at, backup.snapshot_at),
                 stored=(site, backup.backup_id),
                 attempt=_parse_attempt(backup.run),
                 is_adopted=True,

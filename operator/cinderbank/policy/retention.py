@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import partial
@@ -97,7 +97,7 @@ GROUP_REASONS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RetentionRules:
     """The retention rules of a policy. If no keep rule is set, or all are 0, they keep every good backup."""
 
@@ -111,7 +111,7 @@ class RetentionRules:
     now: datetime | None = None
     """`within` counts from this time if the newest backup is later, because it was made while the clock was wrong.
     Without it, no unscheduled backup has outlived `MIN_UNSCHEDULED_LIFETIME`."""
-    has_schedule: bool = field(default=True, kw_only=True)
+    has_schedule: bool = True
     """See `has_schedule`."""
     expired: frozenset[VolumeId] = frozenset()
     """Volumes that are gone, and whose backups no keep rule keeps any more."""

@@ -69,7 +69,7 @@ class Floor:
     """When each volume that was left to the team has no backup within the objective any more, by whichever policy."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
     volumes: tuple[VolumeFacts, ...]
     """Sorted by id."""
@@ -82,11 +82,11 @@ class Selection:
     """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
     unseen: Mapping[VolumeId, str] = field(default_factory=dict)
     """Selected PVCs whose volumes the project does not have, by volume."""
-    root_disks_left_out: tuple[str, ...] = field(default=(), kw_only=True)
+    root_disks_left_out: tuple[str, ...] = ()
     """The names of the servers whose root disk is left out, although the user has not chosen that."""
-    unreachable_servers: tuple[str, ...] = field(default=(), kw_only=True)
+    unreachable_servers: tuple[str, ...] = ()
     """The IDs of the servers that may be selected, but that Nova cannot describe because their cell is down."""
-    floor: Floor = field(default=Floor(), kw_only=True, compare=False)
+    floor: Floor = field(default=Floor(), compare=False)
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
         """Return the server that the volume's backup describes. For a multi-attach volume, that is the one with the
@@ -108,9 +108,9 @@ def select_volumes(
         elif volume.status not in TRANSIENT_STATUSES and include.matches(volume):
             chosen.append(volume)
     return Selection(
-        tuple(sorted(chosen, key=lambda each: each.id)),
-        tuple(sorted(include.ids - present)),
-        claims_cut,
+        volumes=tuple(sorted(chosen, key=lambda each: each.id)),
+        absent=tuple(sorted(include.ids - present)),
+        claims_cut=claims_cut,
         excluded=frozenset(excluded),
     )
 
@@ -202,7 +202,7 @@ class RetryAttempt:
         return cls(run_at, int(number)) if run_at is not None and number.isdecimal() else None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Child:
     """One VolumeBackup that a policy has created, or the VolumeRestore that drills it."""
 
@@ -248,27 +248,27 @@ class Child:
     """True if the VolumeBackup was created for a backup that already existed in the bank."""
     project: str = ""
     """The OpenStack project in which it found its volume; empty if that is not known."""
-    leftover_kinds: tuple[str, ...] = field(default=(), kw_only=True)
+    leftover_kinds: tuple[str, ...] = ()
     """The kinds of resources (`snapshot`, `volume`) that its clean-up keeps failing to delete."""
     created_at: datetime | None = field(default=None, compare=False)
-    run_size: int = field(default=0, kw_only=True)
-    run_number: int = field(default=0, kw_only=True)
+    run_size: int = 0
+    run_number: int = 0
     """See `lineage.RUN_TAGS`. Both are 0 for a backup of version 0.4.0 or earlier."""
-    is_unsupported: bool = field(default=False, kw_only=True)
+    is_unsupported: bool = False
     """True for a root disk that cannot be backed up. A retry would only copy it, and may suspend the guest."""
-    has_volume_group: bool = field(default=False, kw_only=True)
+    has_volume_group: bool = False
     """True if its policy has spec.group."""
-    stand_in: StandIn | None = field(default=None, kw_only=True)
+    stand_in: StandIn | None = None
     """Set if a default policy has made it for a member of a team's consistency group."""
-    pod_group: PodGroup | None = field(default=None, kw_only=True)
+    pod_group: PodGroup | None = None
     """Set if its PVC shares a Pod with other PVCs of its policy."""
-    cluster_bank: str = field(default="", kw_only=True)
+    cluster_bank: str = ""
     """The ClusterBackupBank whose cloud it uses, and so its bank is the cluster's too. Empty for a cloud Secret."""
-    is_unscheduled: bool = field(default=False, kw_only=True)
+    is_unscheduled: bool = False
     """True if its run, or the run that it retries, was outside the schedule; see `lineage.is_unscheduled_run`."""
-    snapshot_at: datetime | None = field(default=None, kw_only=True, compare=False)
+    snapshot_at: datetime | None = field(default=None, compare=False)
     """The time of its snapshot by the cloud's clock."""
-    uncorrected: Child | None = field(default=None, kw_only=True, compare=False)
+    uncorrected: Child | None = field(default=None, compare=False)
     """Set if `policy.clock_jumps` has corrected its times."""
 
     @property

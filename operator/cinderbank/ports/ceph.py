@@ -39,7 +39,7 @@ CephKeys = Callable[[bool], tuple[CephAccess, ...]]
 Raises CinderbankError if there is none, or if the responses of the project's Cinder must not be trusted."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RbdVolume:
     """A volume or its snapshot. All IDs must come from Cinder in this reconciliation, never from a status."""
 
@@ -49,9 +49,9 @@ class RbdVolume:
     snapshot_id: SnapshotId | None = None
     reads_everything: bool = False
     """True if a backup must not rely on stamps."""
-    clone_of: VolumeId | None = field(default=None, kw_only=True)
+    clone_of: VolumeId | None = None
     """Set if the volume is a clone of that volume. It may then be written although it has its parent's data."""
-    clone_of_snapshot: SnapshotId | None = field(default=None, kw_only=True)
+    clone_of_snapshot: SnapshotId | None = None
     """The same for a volume that was created from that snapshot."""
     LIBRARY_BYTES = 256 << 20
     """The job's additional memory, for the stacks of librbd's threads, which have the default size."""

@@ -38,7 +38,7 @@ class ExtendedDisk:
     """If True, the job fails with `IMAGE_UNPROVEN` unless some chunk with data is the same as in the base backup."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BackupTransfer:
     """Store an image, device or RBD snapshot as chunks, index parts and manifest. The operator commits afterwards."""
 
@@ -56,7 +56,7 @@ class BackupTransfer:
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
     kind: Literal["backup"] = "backup"
-    extended: ExtendedDisk | None = field(default=None, kw_only=True)
+    extended: ExtendedDisk | None = None
 
 
 @dataclass(frozen=True, slots=True)

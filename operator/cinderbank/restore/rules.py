@@ -418,7 +418,9 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
         require_no_obstacle(o, pvc, gib)
         placement = placement_for_pvc(o, placement, pvc)
         placement = replace(placement, warnings=(*placement.warnings, *pvc_warnings(o, pvc), *rollback_warnings(o)))
-    return _with_standby_and_plan(o, PinBackup(found, choice, placement, pvc, target_gib=pvc_gib), gib)
+    return _with_standby_and_plan(
+        o, PinBackup(found=found, choice=choice, placement=placement, claim=pvc, target_gib=pvc_gib), gib
+    )
 
 
 def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:

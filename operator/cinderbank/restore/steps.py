@@ -79,7 +79,7 @@ class PvcRequest:
     """`spec.mappings.storageClass`."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreRequest(Request):
     """The validated `spec` of a VolumeRestore. `backup_id` comes from backupRef or recoveryPointRef; it is empty until
     `selector` has found the backup."""
@@ -109,9 +109,9 @@ class RestoreRequest(Request):
     undoes: UndoSource | None = None
     empty_in_bank: str | None = None
     """The id of the bank that may prove that the PVC has no backup. It then gets an empty volume."""
-    standby: StandbyMode = field(default=StandbyMode.AUTO, kw_only=True)
-    delta: bool = field(default=False, kw_only=True)
-    delta_from: str | None = field(default=None, kw_only=True)
+    standby: StandbyMode = StandbyMode.AUTO
+    delta: bool = False
+    delta_from: str | None = None
     """Name or ID of the volume to clone, instead of the default one."""
 
     @property
@@ -124,7 +124,7 @@ class RestoreRequest(Request):
         return PvcMode.CREATE if self.claim is None else self.claim.mode
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreMemory(Memory):
     image_proven: ImageId | None = None
     """The image that a transfer verified to contain the backup's data."""
@@ -144,10 +144,10 @@ class RestoreMemory(Memory):
     target_gib: int | None = None
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
-    standby: StandbyMemory | None = field(default=None, kw_only=True)
-    delta_from: VolumeId | None = field(default=None, kw_only=True)
+    standby: StandbyMemory | None = None
+    delta_from: VolumeId | None = None
     """The volume that the new one is cloned from. None for a full restore, also after a fallback."""
-    delta_uses_snapshot: bool | None = field(default=None, kw_only=True)
+    delta_uses_snapshot: bool | None = None
     """True if the clone is made from a temporary snapshot of that volume."""
 
     @property
@@ -198,7 +198,7 @@ class ClusterFacts:
     """The zone of the node that the first Pod of the PVC waits on."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreObserved(RunObserved):
     request: RestoreRequest
     memory: RestoreMemory
@@ -212,7 +212,7 @@ class RestoreObserved(RunObserved):
     """Observed together with `offered`."""
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
-    snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
+    snapshots: Sequence[SnapshotFacts] = ()
     """Only for a restore that version 0.1.0 has begun to flatten."""
     secrets: Sequence[str] = ()
     """The IDs of our secrets in the key manager. Like the next two fields, observed only for encrypted volumes."""
@@ -239,17 +239,17 @@ class RestoreObserved(RunObserved):
     """With the mode Replace. Observed for the plan, and before the PVC is deleted."""
     cloud_failure: str = ""
     """Why a committed rollback has not been able to read its new volume for minutes."""
-    offers: Sequence[StandbyOffer] = field(default=(), kw_only=True)
+    offers: Sequence[StandbyOffer] = ()
     """For the plan: the standby volumes of the source. Later only the chosen one."""
-    leased_volume: VolumeFacts | None = field(default=None, kw_only=True)
+    leased_volume: VolumeFacts | None = None
     """The standby volume that this restore may write. It is not among `volumes`."""
-    delta_candidates: Sequence[VolumeFacts] = field(default=(), kw_only=True)
+    delta_candidates: Sequence[VolumeFacts] = ()
     """For the plan of a delta restore: the volumes that it could clone."""
-    deletes_parent_snapshots: bool = field(default=False, kw_only=True)
+    deletes_parent_snapshots: bool = False
     """For the same plan: whether Cinder can delete an RBD snapshot that has a clone."""
-    delta_snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
+    delta_snapshots: Sequence[SnapshotFacts] = ()
     """The temporary snapshot of a delta restore, and its duplicates from unanswered requests."""
-    are_pvcs_watched: bool = field(default=False, kw_only=True)
+    are_pvcs_watched: bool = False
     """True if a change of its PVC wakes the restore. Observed once the volume is reserved."""
 
     @property
@@ -315,19 +315,19 @@ class Resolve(Step):
         chosen, bank_name = self.chosen, o.request.bank_name
         context.records.event(NEWEST_THAT_FITS, chosen.message)
         resolved = ResolvedBackup(
-            chosen.backup_id,
-            bank_name,
-            chosen.site,
-            chosen.snapshot_at,
-            NEWEST_THAT_FITS,
-            chosen.message,
-            chosen.warnings,
+            backup_id=chosen.backup_id,
+            bank_name=bank_name,
+            site=chosen.site,
+            snapshot_at=chosen.snapshot_at,
+            reason=NEWEST_THAT_FITS,
+            message=chosen.message,
+            warnings=chosen.warnings,
             history=chosen.history,
         )
         return replace(memory, backup_id=chosen.backup_id, resolved=resolved)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PinBackup(Step):
     """Record the backup, transport, placement, PVC and dry-run plan, so that later changes do not affect them."""
 
@@ -337,16 +337,22 @@ class PinBackup(Step):
     claim: PvcVolume | None = None
     plan: DryRunPlan | None = None
     target_gib: int | None = None
-    standby: StandbyMemory | None = field(default=None, kw_only=True)
-    delta_from: VolumeId | None = field(default=None, kw_only=True)
-    delta_uses_snapshot: bool = field(default=False, kw_only=True)
+    standby: StandbyMemory | None = None
+    delta_from: VolumeId | None = None
+    delta_uses_snapshot: bool = False
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
         context.records.event(self.choice.reason, self.choice.message)
         message = "spec.source names this backup"
         resolved = memory.resolved or ResolvedBackup(
-            found.backup_id, bank_name, found.site, found.snapshot_at, "Named", message, o.request.warnings
+            backup_id=found.backup_id,
+            bank_name=bank_name,
+            site=found.site,
+            snapshot_at=found.snapshot_at,
+            reason="Named",
+            message=message,
+            warnings=o.request.warnings,
         )
         for warning in (*resolved.warnings, *self.placement.warnings):
             context.records.event(warning.reason, warning.message, warning=True)

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Generic
 
@@ -61,7 +61,7 @@ from cinderbank.runs.wait_limits import (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunKind(Generic[L]):
     """The functions that differ between VolumeBackups and VolumeRestores."""
 
@@ -80,9 +80,9 @@ class RunKind(Generic[L]):
     """Returns True if somebody may be using what the run has created. Then the run never times out."""
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
     """Limits the wait for the next reconciliation, also during a back-off."""
-    is_harmless: Callable[[Step], bool] = field(default=is_bookkeeping, kw_only=True)
+    is_harmless: Callable[[Step], bool] = is_bookkeeping
     """Returns True for a step that does no damage if it was decided on facts that are some seconds old."""
-    can_status_wait: Callable[[Step, Any], bool] = field(default=can_status_wait, kw_only=True)
+    can_status_wait: Callable[[Step, Any], bool] = can_status_wait
     """See the default. Its arguments are the step and the state before it."""
 
 
@@ -124,7 +124,9 @@ def reconcile_run(kind: RunKind[L], record: Record, context: ReconcileContext) -
     """Observe one backup or restore, take its next step, and write its status. Never raise an Exception."""
     now = context.clock.now()
     memory = intents.clamp_future_times(record.memory, now)
-    return _take_step(kind, kind.observation(record.identity, record.request, memory, now), context)
+    return _take_step(
+        kind, kind.observation(identity=record.identity, request=record.request, memory=memory, now=now), context
+    )
 
 
 def reconcile_blocked(
@@ -143,7 +145,7 @@ def reconcile_blocked(
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
     memory = intents.clamp_future_times(record.memory, now)
-    initial = kind.observation(identity, request, memory, now, is_offline=True)
+    initial = kind.observation(identity=identity, request=request, memory=memory, now=now, is_offline=True)
     if (memory.is_final or is_canceled_early(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
         return _take_step(kind, initial, offline)
     memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)

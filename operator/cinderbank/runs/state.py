@@ -194,13 +194,13 @@ class RunOutcome:
     """True once no temporary resource is left, except for those of `intents.outlives_run`."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Memory:
     """The state of a run that is persisted in its status: only what cannot be observed in the cloud or the bank."""
 
     project: str | None = None
     """The OpenStack project in which the run creates its resources."""
-    cloud: str | None = field(default=None, kw_only=True)
+    cloud: str | None = None
     """The cloud, project and region, for display."""
     nodes_project: str | None = None
     """Set if a volume has to be moved into this project before it can be attached."""
@@ -221,7 +221,7 @@ class Memory:
     """Set when it is chosen, before the first image is requested."""
     transport_reason: str = ""
     no_device: NoDevice | None = None
-    no_ceph: RunWarning | None = field(default=None, kw_only=True)
+    no_ceph: RunWarning | None = None
     intents: tuple[StepIntent, ...] = ()
     transfer_attempt: int = 0
     failures: int = 0
@@ -230,8 +230,8 @@ class Memory:
     last_error: RecordedError | None = None
     outcome: RunOutcome | None = None
     completed_at: datetime | None = None
-    delay: RunDelay | None = field(default=None, kw_only=True)
-    furthest_bytes: int | None = field(default=None, kw_only=True)
+    delay: RunDelay | None = None
+    furthest_bytes: int | None = None
     """The most bytes that any attempt of the current transfer has processed."""
 
     @property
@@ -289,7 +289,7 @@ class Record:
         return self.memory.outcome is not None or self.is_canceled
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunObserved(Record):
     """Everything that the next step depends on, as it was observed in this reconciliation.
 
@@ -303,7 +303,7 @@ class RunObserved(Record):
     """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
     no_room: CinderbankError | None = None
     """Set while the run waits in the run queue, and so may create nothing in the cloud."""
-    shortage: Shortage | None = field(default=None, kw_only=True)
+    shortage: Shortage | None = None
     """Why the quota does not allow the next step."""
     volumes: Sequence[VolumeFacts] = ()
     images: Sequence[ImageFacts] = ()
@@ -312,14 +312,14 @@ class RunObserved(Record):
     """Cinder's messages about failed resources since their step began, newest first."""
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
-    ceph: tuple[CephAccess, ...] = field(default=(), kw_only=True)
+    ceph: tuple[CephAccess, ...] = ()
     """The Ceph clusters that may be used. Observed to choose the transport, and before each job."""
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
     """The IDs of the `volumes` that are in the project of the nodes."""
-    unread: CinderbankError | None = field(default=None, kw_only=True)
+    unread: CinderbankError | None = None
     """The error that left this observation incomplete. Only a clean-up continues then, with what could be read."""
-    unread_kinds: tuple[str, ...] = field(default=(), kw_only=True)
+    unread_kinds: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -78,7 +78,7 @@ class OfflineContext:
     clock: Clock
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ReconcileContext(OfflineContext):
     cinder: Cinder
     glance: Glance
@@ -91,25 +91,25 @@ class ReconcileContext(OfflineContext):
     key_manager: KeyManager
     project: str = ""
     """Identifies the OpenStack project."""
-    whereabouts: str = field(default="", kw_only=True)
+    whereabouts: str = ""
     """Cloud, project and region, for people."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Requests a slot in the run queue. Returns None once the run has one, or else why it must wait."""
-    ask_quota: Callable[[QuotaRequest], Shortage | None] = field(default=check_quota_alone, kw_only=True)
+    ask_quota: Callable[[QuotaRequest], Shortage | None] = check_quota_alone
     """Reserves quota for the object, or returns why it cannot."""
-    count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
+    count_runs: Callable[[], int] = lambda: 1
     """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
-    confirm_reads: Callable[[bool], bool] = field(default=lambda is_locked: True, kw_only=True)
+    confirm_reads: Callable[[bool], bool] = lambda is_locked: True
     """Reads again what this reconciliation has taken over from the last one, and returns True if nothing has changed.
     Its argument is True if a write with the optimistic lock follows, which confirms the object itself."""
-    carry_over: Callable[[Memory], None] | None = field(default=None, kw_only=True)
+    carry_over: Callable[[Memory], None] | None = None
     """Passes a state to the next reconciliation without writing it. It may get lost. None if each must be written."""
-    ask_job_slot: Callable[[], CinderbankError | None] = field(default=lambda: None, kw_only=True)
+    ask_job_slot: Callable[[], CinderbankError | None] = lambda: None
     """Queues the run and returns why, if its job is known to get no slot now. Constant within a reconciliation."""
-    is_bank_read_only: bool = field(default=False, kw_only=True)
-    try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
+    is_bank_read_only: bool = False
+    try_bank: Callable[[], None] = lambda: None
     """Raises if the bank would refuse a new backup. Needed when the snapshot is taken before the session opens."""
-    ceph: CephKeys | None = field(default=None, kw_only=True)
+    ceph: CephKeys | None = None
     """None if no Ceph cluster is configured."""
     devices: Devices | None = None
     """None without a cluster."""

@@ -263,7 +263,7 @@ def _complete_catalogs(banks: Sequence[CachedObject], points: Iterable[CachedObj
             yield name, unix_time(status.last_sync_time) - LATE_SECONDS
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class VolumeSummary:
     name: str = ""
     backups: list[Row] = field(default_factory=list)
@@ -282,8 +282,8 @@ class VolumeSummary:
     """Empty unless it is known exactly. `name` may be that of a PVC."""
     origin: str = ""
     """Says what the volume was restored from; empty unless a restore created it."""
-    root_disk_of: str = field(default="", kw_only=True)
-    is_late: bool = field(default=False, kw_only=True)
+    root_disk_of: str = ""
+    is_late: bool = False
     """True if the operator says that it misses the RPO of a policy."""
 
     @property

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
@@ -50,7 +50,7 @@ FIRST_ITEMS = 50
 """This many objects are read first, to show something quickly: a full page of each kind takes seconds."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CachedObject:
     """The summary of one object. Times are Unix times. What the object does not say is empty or 0."""
 
@@ -85,7 +85,7 @@ class CachedObject:
     read_bytes: int | None = None
     no_ceph: str = ""
     missed_change: str = ""
-    root_disk_of: str = field(default="", kw_only=True)
+    root_disk_of: str = ""
 
 
 def unix_time(value: object) -> float:

@@ -88,10 +88,15 @@ class Volume:
         return self.pools.admin("content", *self.path, snapshot and name_of(snapshot))
 
     def target(self) -> RbdVolume:
-        return RbdVolume(self.id, self.call("size"), (self.pools.writer,))
+        return RbdVolume(volume_id=self.id, size_bytes=self.call("size"), clusters=(self.pools.writer,))
 
     def snapshot(self) -> RbdVolume:
-        snapshot = RbdVolume(self.id, self.call("size"), (self.pools.reader,), SnapshotId(str(uuid.uuid4())))
+        snapshot = RbdVolume(
+            volume_id=self.id,
+            size_bytes=self.call("size"),
+            clusters=(self.pools.reader,),
+            snapshot_id=SnapshotId(str(uuid.uuid4())),
+        )
         self.call("create_snap", name_of(snapshot))
         return snapshot
 

@@ -81,7 +81,7 @@ def real(monkeypatch):
 @pytest.mark.parametrize("cluster", ["fake", "real"])
 def test_a_deleted_persistent_volume_stays_until_the_attacher_lets_it_go(cluster, request):
     devices, unconfirmed = request.getfixturevalue(cluster)
-    volume = VolumeFacts(str(uuid4()), "", "available", 1)
+    volume = VolumeFacts(id=str(uuid4()), name="", status="available", size_gib=1)
     devices.create(volume)
     until(lambda: devices.observe().is_bound, SECONDS, "the binding")
     with unconfirmed(devices.observe().name):

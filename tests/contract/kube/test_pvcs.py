@@ -56,7 +56,9 @@ class Bench:
 
     def create_volume(self) -> str:
         policy = ReclaimPolicy.RETAIN
-        wanted = NewPersistentVolume(self.wanted, VOLUME_ID, 1, policy, "uid-1")
+        wanted = NewPersistentVolume(
+            claim=self.wanted, volume_id=VOLUME_ID, size_gib=1, reclaim_policy=policy, restore_uid="uid-1"
+        )
         return self.claims.create_persistent_volume(wanted)
 
     def create_claim(self) -> str:

@@ -79,7 +79,7 @@ def test_a_full_backup() -> None:
 def test_the_schema_s_defaults_are_the_engine_s() -> None:
     request = VolumeBackupSpec.read(backup(), "spec").to_request("x")
     assert request.timeouts == RunTimeouts()
-    assert request.retry_limit == BackupRequest(None, "x", "x").retry_limit
+    assert request.retry_limit == BackupRequest(volume_id=None, volume_name="x", backup_name="x").retry_limit
 
 
 def test_ids_are_lower_case_as_cinder_writes_them() -> None:

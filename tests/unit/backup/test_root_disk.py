@@ -28,7 +28,7 @@ from tests.tables import for_each_row
 
 MINUTE = 60
 HOUR = 3600
-IDLE = ServerFacts("server", "web", "project")
+IDLE = ServerFacts(id="server", name="web", project_id="project")
 COPYING = replace(IDLE, task_state="image_uploading")
 MIGRATING = replace(IDLE, task_state="migrating")
 SHELVED = replace(IDLE, status="SHELVED")

@@ -201,7 +201,7 @@ def test_of_another_namespace_no_label_is_recorded(site):
 
 def test_the_only_volume_of_a_server_warns_of_ports_that_neutron_did_not_describe(site, monkeypatch):
     site.volume.server_ids = ("server-1",)
-    site.cloud.servers["server-1"] = ServerFacts("server-1", "db", "p-1", volume_ids=(VOLUME,))
+    site.cloud.servers["server-1"] = ServerFacts(id="server-1", name="db", project_id="p-1", volume_ids=(VOLUME,))
     details = {"flavor": Flavor(name="small"), "ports": (Port(network="lan"),)}
     describe = FakeNova.describe
     monkeypatch.setattr(FakeNova, "describe", lambda *arguments: describe(*arguments).model_copy(update=details))
@@ -211,7 +211,9 @@ def test_the_only_volume_of_a_server_warns_of_ports_that_neutron_did_not_describ
 
 def test_an_attached_volume_knows_its_server_as_far_as_nova_answers(site):
     site.volume.server_ids = ("server-1",)
-    site.cloud.servers["server-1"] = ServerFacts("server-1", "db", "p-1", volume_ids=(VOLUME, volume_id(2)))
+    site.cloud.servers["server-1"] = ServerFacts(
+        id="server-1", name="db", project_id="p-1", volume_ids=(VOLUME, volume_id(2))
+    )
     assert site.back_up() == {lineage.SERVER_ID_TAG: "server-1", lineage.SERVER_NAME_TAG: "db"}
     site.cloud.faults.fail_next("find_server", Unavailable("down"))
     assert site.back_up() == {lineage.SERVER_ID_TAG: "server-1"}

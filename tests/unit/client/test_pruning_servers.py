@@ -24,7 +24,7 @@ def backups_of(name, hours):
     server = ServerDescription(id="web", name="web", set_id=name, volumes=DISKS)
     for disk, hour in zip(DISKS, hours, strict=False):
         key, tags = PointKey("a", f"{name}-{disk.volume_id}", disk.volume_id), {SET_TAG: name, SET_SIZE_TAG: "2"}
-        yield BackupRow(Point(key, MIDNIGHT + timedelta(hours=hour), tags=tags), server)
+        yield BackupRow(Point(key=key, at=MIDNIGHT + timedelta(hours=hour), tags=tags), server)
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def backups_of(name, hours):
 )
 def test_only_whole_sets_are_deleted(sets):
     backups = [each for name, hours in sets.items() for each in backups_of(name, hours)]
-    rules = RetentionRules({RetentionReason.DAILY: 2})
+    rules = RetentionRules(keep={RetentionReason.DAILY: 2})
     verdicts = retention_verdicts(backups, rules, ZoneInfo("UTC"), MIDNIGHT + timedelta(days=9))
     assert {each.child.name for each in verdicts if not each.kept} == {"a-data", "a-root"}
 
@@ -47,13 +47,13 @@ def test_only_whole_sets_are_deleted(sets):
 )
 def test_a_recent_set_stays_while_its_other_disk_may_be_unlisted(may_be_stale, days, deleted):
     backups = [*backups_of("a", (1, 2)), *backups_of("b", (3,)), *backups_of("c", (5,))]
-    rules, now = RetentionRules({RetentionReason.LAST: 1}), MIDNIGHT + timedelta(days=days)
+    rules, now = RetentionRules(keep={RetentionReason.LAST: 1}), MIDNIGHT + timedelta(days=days)
     verdicts = retention_verdicts(backups, rules, ZoneInfo("UTC"), now, may_be_stale=may_be_stale)
     assert [each.child.name for each in verdicts if not each.kept] == deleted
 
 
 def kept_of(rows, last=1):
-    rules = RetentionRules({RetentionReason.LAST: last}, max_deletes_per_run=1000)
+    rules = RetentionRules(keep={RetentionReason.LAST: last}, max_deletes_per_run=1000)
     return {each.child.name for each in retention_verdicts(rows, rules, ZoneInfo("UTC"), at(500)) if each.kept}
 
 

@@ -184,7 +184,11 @@ def test_what_has_died_is_told_by_its_kind(programs: Programs, of: Request, reas
 
 
 def test_the_output_of_a_job_holds_no_ceph_key(programs: Programs) -> None:
-    volume = RbdVolume("volume", 1 << 30, (CephAccess("main", "[global]", "client.backup", "AQBkey==", ("volumes",)),))
+    volume = RbdVolume(
+        volume_id="volume",
+        size_bytes=1 << 30,
+        clusters=(CephAccess("main", "[global]", "client.backup", "AQBkey==", ("volumes",)),),
+    )
     request = replace(TRANSFER, image=volume)
     assert programs.outcome("raise SystemExit('bad AQBkey==')", request).message.endswith("bad <secret>")
 

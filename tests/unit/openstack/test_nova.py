@@ -40,7 +40,15 @@ def nova(cloud: Cloud, connect_to: Callable[..., Connection]) -> OpenStackNova:
 
 def test_a_server_is_found_with_its_volumes(cloud: Cloud, nova: OpenStackNova) -> None:
     cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": SERVER}))
-    assert nova.find_server(ID) == ServerFacts(ID, "db", PROJECT, "ACTIVE", "az1", (VOLUME,), {"backup": "daily"})
+    assert nova.find_server(ID) == ServerFacts(
+        id=ID,
+        name="db",
+        project_id=PROJECT,
+        status="ACTIVE",
+        availability_zone="az1",
+        volume_ids=(VOLUME,),
+        metadata={"backup": "daily"},
+    )
     assert nova.find_server(OTHER) is None
     assert nova.find_server(f"../servers/{ID}") is None
 
@@ -66,7 +74,7 @@ def test_a_cloud_without_nova(cloud: Cloud, connect_to: Callable[..., Connection
 
 # Descriptions.
 
-KNOWN = ServerFacts(ID, "db", PROJECT, volume_ids=(VOLUME,))
+KNOWN = ServerFacts(id=ID, name="db", project_id=PROJECT, volume_ids=(VOLUME,))
 MAC = "fa:16:3e:00:00:01"
 DETAILS = SERVER | {
     "flavor": {"original_name": "m1.small", "vcpus": 2, "ram": 4096},

@@ -30,4 +30,13 @@ def child(
 
 def made_at(at: datetime, state: ChildState, *, of: int = 1, hold: bool = False, policy: str = "nightly") -> Child:
     name = child_name(policy, volume_id(of), at)
-    return Child(name, f"uid-{name}", volume_id(of), at, state, at, None, hold)
+    return Child(
+        name=name,
+        uid=f"uid-{name}",
+        volume_id=volume_id(of),
+        run_at=at,
+        state=state,
+        point_at=at,
+        ended_at=None,
+        hold=hold,
+    )

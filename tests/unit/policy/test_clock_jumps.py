@@ -46,7 +46,7 @@ def test_the_newest_complete_run_stays_beside_one_with_a_false_date():
     misdated = [replace(child(30, of=number), point_at=START) for number in (1, 2)]
     complete = [child(1, of=number) for number in (1, 2)]
     lineages = {volume_id(number): volume_id(number) for number in (1, 2)}
-    rules = RetentionRules({RetentionReason.LAST: 1})
+    rules = RetentionRules(keep={RetentionReason.LAST: 1})
     needed = backups_in_kept_groups(rules, [*misdated, *complete, child(2, of=1)], ZoneInfo("UTC"), lineages)
     assert needed.keys() == {each.name for each in (*misdated, *complete)}
 

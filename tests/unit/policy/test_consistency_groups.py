@@ -138,6 +138,6 @@ def test_a_run_that_a_repeat_has_completed_is_kept_for_same_run():
     made = [child(1), child(1, of=2), child(2), child(2, ChildState.FAILED, of=2), repeat, child(3)]
     lines = {volume_id(each): volume_id(each) for each in (1, 2)}
     needed = backups_in_kept_groups(
-        RetentionRules({RetentionReason.LAST: 1}), [replace(it, run_size=2) for it in made], ZoneInfo("UTC"), lines
+        RetentionRules(keep={RetentionReason.LAST: 1}), [replace(it, run_size=2) for it in made], ZoneInfo("UTC"), lines
     )
     assert needed.keys() == {each.name for each in (child(1), child(1, of=2), child(2), repeat)}

@@ -120,7 +120,7 @@ def test_retention_keeps_the_newest_complete_run_of_a_group():
     backups = [replace(each, run_size=3, stand_in=StandIn("db", 2)) for each in members]
     backups += [replace(child(day, FAILED, of=3, policy="cluster"), run_size=3) for day in (8, 9)]
     lineages = {each.volume_id: each.volume_id for each in backups}
-    kept = backups_in_kept_groups(RetentionRules({RetentionReason.LAST: 1}), backups, UTC, lineages)
+    kept = backups_in_kept_groups(RetentionRules(keep={RetentionReason.LAST: 1}), backups, UTC, lineages)
     assert kept.keys() == {each.name for each in members[:2]}
 
 

@@ -24,7 +24,7 @@ from tests.unit.policy.children import child, volume_id
 UTC = ZoneInfo("UTC")
 PVCS = {name: f"team/{name}" for name in "abcd"}
 """The ID of each volume is the name of its PVC."""
-LAST_ONE = RetentionRules({RetentionReason.LAST: 1}, max_deletes_per_run=1000)
+LAST_ONE = RetentionRules(keep={RetentionReason.LAST: 1}, max_deletes_per_run=1000)
 
 
 def run_of(day, pvcs, *, inherited=False, failed="", grouped=True, volume="{}"):
@@ -166,7 +166,9 @@ def pruned_to(backups, rules):
         tags |= {POD_GROUP_TAG: each.pod_group.to_tag()} if each.pod_group else {}
         name = child_name("nightly", volume_id(1), each.run_at)
         if each.state is ChildState.GOOD:
-            point = Point(PointKey("site", each.name, each.volume_id), each.point_at, backup_name=name, tags=tags)
+            point = Point(
+                key=PointKey("site", each.name, each.volume_id), at=each.point_at, backup_name=name, tags=tags
+            )
             rows.append(BackupRow(point, None))
     return {each.child.name for each in retention_verdicts(rows, rules, UTC, child(99).run_at) if each.kept}
 

@@ -69,7 +69,12 @@ class Year:
             RetentionReason.YEARLY,
         ]
         keep = {why: chance.randint(0, 4) for why in chance.sample(kinds, chance.randint(0, 4))}
-        self.retention = RetentionRules(keep, chance.randint(1, 3), chance.randint(0, 2), chance.choice([None, 2, 8]))
+        self.retention = RetentionRules(
+            keep=keep,
+            min_good=chance.randint(1, 3),
+            failed_last=chance.randint(0, 2),
+            max_deletes_per_run=chance.choice([None, 2, 8]),
+        )
         # near the days when the clock is put on or back, or anywhere
         self.now = YEAR + timedelta(minutes=chance.randrange(60 * 24))
         if self.days < 300:
@@ -133,7 +138,15 @@ class Year:
         assert name not in self.ever_made, "made twice"
         self.ever_made.add(name)
         hold = self.chance.random() < 0.02
-        self.children[name] = Child(name, name, volume, at, ChildState.WORKING, max(at, self.now), hold=hold)
+        self.children[name] = Child(
+            name=name,
+            uid=name,
+            volume_id=volume,
+            run_at=at,
+            state=ChildState.WORKING,
+            point_at=max(at, self.now),
+            hold=hold,
+        )
         state = ChildState.GOOD if self.chance.random() < 0.8 else ChildState.FAILED
         self.ends[name] = (self.now + timedelta(minutes=self.chance.randint(1, 500)), state)
 

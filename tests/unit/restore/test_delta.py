@@ -85,7 +85,7 @@ def plan(transport="Ceph", *, candidates=None, is_recent=True, tags=None, **requ
         deletes_parent_snapshots=is_recent,
     )
     choice = TransportChoice(Transport(transport), "Requested", "")
-    return plan_delta(observed, PinBackup(found_backup(tags=tags or {}), choice, PLACEMENT), 1)
+    return plan_delta(observed, PinBackup(found=found_backup(tags=tags or {}), choice=choice, placement=PLACEMENT), 1)
 
 
 @for_each_row(

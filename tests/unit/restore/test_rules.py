@@ -79,7 +79,14 @@ def with_volume(*volumes: Any, **changes: Any) -> dict[str, Any]:
 
 LINUX = volume(image_metadata={"os_type": "linux"})
 HAD = {"memory": restore_memory(seen("image"), seen("volume"), source=LINUX)}
-RESOLVED = ResolvedBackup(CHOSEN.backup_id, "main", "site-a", LONG_AGO, "NewestThatFits", "")
+RESOLVED = ResolvedBackup(
+    backup_id=CHOSEN.backup_id,
+    bank_name="main",
+    site="site-a",
+    snapshot_at=LONG_AGO,
+    reason="NewestThatFits",
+    message="",
+)
 QCOW2 = {"transport": Transport.QCOW2}
 ASKED = {"request": restore_request(transport=Transport.QCOW2)}
 AS_QCOW2 = {"memory": restore_memory(seen("image"), seen("volume"), image_proven="image", **QCOW2)}

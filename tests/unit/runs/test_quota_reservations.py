@@ -63,8 +63,10 @@ def test_a_project_is_known_by_its_id_and_its_keystone(quota):
     assert quota.ask(3, volumes_left(1, "id one https://b.example")) is None
 
 
-DB = VolumeFacts("1", "db", "in-use", 100, volume_type="ssd")
-TEMPORARY = VolumeFacts("2", "", "available", 100, volume_type="ssd", metadata={BACKUP_TAG: "b"})
+DB = VolumeFacts(id="1", name="db", status="in-use", size_gib=100, volume_type="ssd")
+TEMPORARY = VolumeFacts(
+    id="2", name="", status="available", size_gib=100, volume_type="ssd", metadata={BACKUP_TAG: "b"}
+)
 
 
 @pytest.mark.parametrize(

@@ -93,7 +93,14 @@ def volume(status="available", tags=None, volume_id=VOLUME, **changes):
     """A volume of this standby, unchanged since its last write. None in `tags` removes a tag."""
     usual = {STANDBY_TAG: tag_of(KEY), OWNER_TAG: KEY.uid, TOKEN_TAG: _NOTHING.token(MISSING, volume_id)}
     metadata = {key: value for key, value in (usual | (tags or {})).items() if value is not None}
-    facts = VolumeFacts(volume_id, f"{NAME_PREFIX}old", status, 1, metadata=metadata, updated_at=CONTENT.updated_at)
+    facts = VolumeFacts(
+        id=volume_id,
+        name=f"{NAME_PREFIX}old",
+        status=status,
+        size_gib=1,
+        metadata=metadata,
+        updated_at=CONTENT.updated_at,
+    )
     return replace(facts, **changes)
 
 

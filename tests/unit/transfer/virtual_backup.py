@@ -109,7 +109,13 @@ def main() -> None:
     size = mib * MIB
     # Glance tells a hash, so that it is computed; it is not compared.
     hashes = ImageHash(
-        ImageFacts(ImageId("x"), "x", "active", hash_algo="sha512", hash_value=None if how == "unhashed" else "x")
+        ImageFacts(
+            id=ImageId("x"),
+            name="x",
+            status="active",
+            hash_algo="sha512",
+            hash_value=None if how == "unhashed" else "x",
+        )
     )
     known = lent(mib) if how == "incremental" else (lambda index: ())
     pipeline = Pipeline(writer, meter.add, limits, known)

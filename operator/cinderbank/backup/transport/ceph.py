@@ -85,7 +85,15 @@ def prepare(o: BackupObserved) -> Step:
         )
         return GiveUpCeph(RunWarning(CEPH_UNUSABLE, message))
     reads_everything = o.memory.missed_change is not None or o.request.incremental is Incremental.FULL
-    return StartTransfer(RbdVolume(snapshot.volume_id, snapshot.size_gib * GIB, o.ceph, snapshot.id, reads_everything))
+    return StartTransfer(
+        RbdVolume(
+            volume_id=snapshot.volume_id,
+            size_bytes=snapshot.size_gib * GIB,
+            clusters=o.ceph,
+            snapshot_id=snapshot.id,
+            reads_everything=reads_everything,
+        )
+    )
 
 
 def check_job(o: BackupObserved) -> Step | None:

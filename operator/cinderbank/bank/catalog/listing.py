@@ -45,7 +45,7 @@ class BackupFilter:
     until: datetime | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CatalogEntry:
     """A backup as its commit record describes it. If that is unreadable, `problem` says why and the sizes are None."""
 
@@ -57,7 +57,7 @@ class CatalogEntry:
     stored_bytes: int | None = None
     problem: str | None = None
     locked_until: datetime | None = None
-    committed_at: datetime | None = field(default=None, kw_only=True, compare=False)
+    committed_at: datetime | None = field(default=None, compare=False)
     """When the store received the commit record. Only `list_newest_first` sets it."""
 
 
@@ -160,11 +160,21 @@ def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
     except CinderbankError as error:
         if state.is_store_failure(error):
             raise
-        return CatalogEntry(*key, begun, problem=error.message)
+        return CatalogEntry(
+            site=key.site, backup_id=key.backup_id, volume_id=key.volume_id, begun=begun, problem=error.message
+        )
     if committed is None:
         return None
     record = committed.seal
-    return CatalogEntry(*key, begun, record.size_bytes, record.stored_bytes, locked_until=record.locked_until)
+    return CatalogEntry(
+        site=key.site,
+        backup_id=key.backup_id,
+        volume_id=key.volume_id,
+        begun=begun,
+        size_bytes=record.size_bytes,
+        stored_bytes=record.stored_bytes,
+        locked_until=record.locked_until,
+    )
 
 
 def list_oldest_first(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CatalogEntry]:

@@ -456,7 +456,9 @@ class BackupSearch:
             self._key_problem = self._key_problem or error
         corrected = self._volumes[key.site, key.volume_id].misdated.get(key.backup_id)
         unreadable = UnreadableBackup(error.reason, error.message)
-        return Point(key, corrected or listing.begun_at(key.backup_id), unreadable=unreadable, committed_at=corrected)
+        return Point(
+            key=key, at=corrected or listing.begun_at(key.backup_id), unreadable=unreadable, committed_at=corrected
+        )
 
     def _confirm(self, point: Point) -> Point | None:
         """Compare a manifest with its commit record. Return the corrected backup, or None if it is void or deleted."""

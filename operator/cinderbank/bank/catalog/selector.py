@@ -46,7 +46,7 @@ VolumeKey = tuple[str, str]
 """The site and the volume ID."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Point:
     """The part of a backup's manifest that a selector needs. `name` and `metadata` are those of the volume."""
 
@@ -62,7 +62,7 @@ class Point:
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
     """True if its time is too far in the future to be trusted. It then counts as the oldest."""
-    committed_at: datetime | None = field(default=None, kw_only=True)
+    committed_at: datetime | None = None
     """When the store received its commit record. Only set if its ID or its snapshot has a false date."""
     fingerprint: str = ""
     """See `Manifest.fingerprint`. Empty if it is not known."""
@@ -82,8 +82,16 @@ class Point:
     @classmethod
     def of(cls, about: BackupDescription, fault: str = "", fingerprint: str = "") -> Point:
         key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_metadata(about.volume_metadata)
-        names = about.volume_name, about.backup_name
-        return cls(key, about.snapshot_at, *names, about.tags, metadata, fault=fault, fingerprint=fingerprint)
+        return cls(
+            key=key,
+            at=about.snapshot_at,
+            name=about.volume_name,
+            backup_name=about.backup_name,
+            tags=about.tags,
+            metadata=metadata,
+            fault=fault,
+            fingerprint=fingerprint,
+        )
 
     @property
     def volume(self) -> VolumeKey:

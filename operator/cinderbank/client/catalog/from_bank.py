@@ -106,7 +106,9 @@ def read_row(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | No
     """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
     described = StoredCatalog(bank).look(key)
     if not isinstance(described, ReadableBackup):
-        return None if described is None else BackupRow(Point(key, begun_at(key.backup_id), unreadable=described))
+        return (
+            None if described is None else BackupRow(Point(key=key, at=begun_at(key.backup_id), unreadable=described))
+        )
     point = Point.of(described.about, fault, described.fingerprint)
     return BackupRow(point, ServerDescription.from_text(described.about.server), described.about.bootable)
 

@@ -37,7 +37,15 @@ def _from_volume_backup(raw: Raw) -> Point | None:
     key, banked = PointKey(site, BackupId(backup_id), VolumeId(source.id)), backup.condition("Banked")
     fault = f"{title(raw)} reports: {banked.message}" if banked.status == "False" else ""
     name = backup.spec.backup_name or backup.metadata.name
-    return Point(key, snapshot_at, source.name, name, _backup_tags(backup), source.metadata, fault=fault)
+    return Point(
+        key=key,
+        at=snapshot_at,
+        name=source.name,
+        backup_name=name,
+        tags=_backup_tags(backup),
+        metadata=source.metadata,
+        fault=fault,
+    )
 
 
 def source_pvc_of(raw: Raw) -> str:

@@ -37,7 +37,7 @@ class PlanTable:
     problems: Mapping[str, ObjectProblem] = field(default_factory=dict)
     clouds: Sequence[str] = ()
     """Cloud, project and region."""
-    reminders: Sequence[str] = field(default=(), kw_only=True)
+    reminders: Sequence[str] = ()
     """The warnings that runs are mixed or newer backups are skipped. The output ends with them."""
 
     def warnings_for_text(self) -> Sequence[str]:

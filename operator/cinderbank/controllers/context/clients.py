@@ -65,7 +65,7 @@ class DeviceSettings:
     cross_az_attach: bool = False
 
 
-@dataclass
+@dataclass(kw_only=True)
 class Context:
     """What every reconciler uses: the API server, clouds, banks and jobs. `collections` runs garbage collection."""
 
@@ -89,16 +89,16 @@ class Context:
     turns: RunQueue
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
-    cloud_requests_per_second: float = field(default=DEFAULT_CLOUD_REQUESTS_PER_SECOND, kw_only=True)
+    cloud_requests_per_second: float = DEFAULT_CLOUD_REQUESTS_PER_SECOND
     devices: DeviceSettings = field(default_factory=DeviceSettings)
-    ceph_clusters: tuple[CephCluster, ...] = field(default=(), kw_only=True)
+    ceph_clusters: tuple[CephCluster, ...] = ()
     claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
     surveys: OwnerCache = field(default_factory=OwnerCache)
     origins: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MAX_CACHED_ORIGINS))
     """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""
-    protection_reports: ProtectionReports = field(default_factory=ProtectionReports, kw_only=True)
+    protection_reports: ProtectionReports = field(default_factory=ProtectionReports)
 
     @cached_property
     def cluster_access(self) -> ClusterAccess:

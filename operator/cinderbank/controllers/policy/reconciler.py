@@ -10,6 +10,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cache, partial
 from math import inf
+from typing import Any
 
 from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_backup_policy import PolicyRepeat, VolumeBackupPolicySpec, VolumeBackupPolicyStatus
@@ -149,18 +150,28 @@ class PolicyReconciler:
             return None
         now = self._context.clock.now()
         children = self.objects.children(key)
-        fields = key, raw, before, children, parse_time_or_none(raw["metadata"].get("creationTimestamp")) or now, now
+        since = parse_time_or_none(raw["metadata"].get("creationTimestamp")) or now
+        fields: dict[str, Any] = {
+            "key": key,
+            "raw": raw,
+            "before": before,
+            "children": children,
+            "since": since,
+            "now": now,
+        }
         rpo = None
-        suspended_site = read_suspension(self._context.api, PolicyState(*fields, rpo))
+        suspended_site = read_suspension(self._context.api, PolicyState(**fields, rpo=rpo))
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
             rpo = None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo")
             rules = spec.to_rules(key.uid)
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
-            return self._report_blocked(PolicyState(*fields, rpo, suspended_site=suspended_site), error, human=True)
+            return self._report_blocked(
+                PolicyState(**fields, rpo=rpo, suspended_site=suspended_site), error, human=True
+            )
         project = ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref)
-        state = ValidPolicy(*fields, rpo, spec, project, suspended_site=suspended_site)
+        state = ValidPolicy(**fields, rpo=rpo, spec=spec, project=project, suspended_site=suspended_site)
         if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
             message = (
                 f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."

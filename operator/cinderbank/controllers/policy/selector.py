@@ -78,7 +78,9 @@ class PolicySelector:
         disks, wanted, excluded = [], {}, set(selection.excluded)
         with_image = [each for each in self._objects.servers(state.project) if each.has_image]
         # Their root disks still exist. Those with backups must count for the RPO, and must not expire.
-        unreachable = [ServerFacts(each, each, "", "UNKNOWN") for each in selection.unreachable_servers]
+        unreachable = [
+            ServerFacts(id=each, name=each, project_id="", status="UNKNOWN") for each in selection.unreachable_servers
+        ]
         for server in (*with_image, *unreachable):
             disk = root_disk_of(server)
             if choice is False or server.id in unwanted or exclude.matches(disk):

@@ -215,7 +215,7 @@ def _time_or_none(at: datetime | None) -> str:
     return "none" if at is None else format_time(at)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PolicyState:
     """A policy and its backups at the start of a reconciliation."""
 
@@ -227,11 +227,11 @@ class PolicyState:
     """When the policy was created."""
     now: datetime
     rpo: timedelta | None
-    suspended_site: str | None = field(default=None, kw_only=True)
+    suspended_site: str | None = None
     """The name of this site, if the namespace is suspended here."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ValidPolicy(PolicyState):
     spec: VolumeBackupPolicySpec
     project: ProjectKey
@@ -297,7 +297,7 @@ def build_status(
     before, newest = tick.before, newest_good_backups(standing.children)
     volumes, coverage = selection.volumes, outcome.coverage
     conditions = _health_conditions(tick, outcome, selection, standing)
-    unseen = (VolumeFacts(volume_id, pvc, "", 0) for volume_id, pvc in selection.unseen.items())
+    unseen = (VolumeFacts(id=volume_id, name=pvc, status="", size_gib=0) for volume_id, pvc in selection.unseen.items())
     required = [*volumes, *coverage.lost, *unseen] if volumes else []
     met, rpo_due_at = (
         (None, None) if has_nothing_remaining(tick.spec, selection) else _evaluate_rpo(tick, required, standing)
@@ -468,13 +468,15 @@ def last_known_volumes(about: PolicyState) -> list[VolumeFacts]:
     """Return the volumes in the status and, if that list is truncated, those of the last run. Used in an outage."""
     before = about.before
     found = {
-        each.volume_id: VolumeFacts(VolumeId(each.volume_id), each.name or "", "", 0, created_at=each.created_time)
+        each.volume_id: VolumeFacts(
+            id=VolumeId(each.volume_id), name=each.name or "", status="", size_gib=0, created_at=each.created_time
+        )
         for each in (*before.volumes, *(before.lost_volumes or ()))
     }
     if before.volumes_selected > len(before.volumes):
         for child in about.children:
             if child.run_at == before.last_run_at:
-                found.setdefault(child.volume_id, VolumeFacts(child.volume_id, "", "", 0))
+                found.setdefault(child.volume_id, VolumeFacts(id=child.volume_id, name="", status="", size_gib=0))
     return list(found.values())
 
 

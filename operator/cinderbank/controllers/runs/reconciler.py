@@ -220,7 +220,9 @@ class RunReconciler(ABC):
         identity, memory = record.identity, record.memory
         if memory.outcome is None or not memory.outcome.final:
             return False
-        observed = self.kind.observation(identity, record.request, memory, self._context.clock.now(), is_offline=True)
+        observed = self.kind.observation(
+            identity=identity, request=record.request, memory=memory, now=self._context.clock.now(), is_offline=True
+        )
         is_observed = raw["status"].get("observedGeneration") == identity.generation
         return is_observed and isinstance(self.kind.next_step(observed), Idle)
 

@@ -113,8 +113,10 @@ class _VolumePlacer:
             name = pvc.storage_class if (pvc := pvc_from_tags(backup.tags)) else ""
             cluster = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
             identity = RunIdentity(key.namespace, key.name, key.uid, 0)
-            request = RestoreRequest(backup.backup_id, "")
-            restore = RestoreObserved(identity, request, RestoreMemory(), self._o.now, offered=self._offered)
+            request = RestoreRequest(backup_id=backup.backup_id, volume_name="")
+            restore = RestoreObserved(
+                identity=identity, request=request, memory=RestoreMemory(), now=self._o.now, offered=self._offered
+            )
             placement = placement_for_cluster(replace(restore, around=cluster), placement)
         if cause := self._no_transport(placement.availability_zone, is_encrypted):
             message = (

@@ -175,13 +175,13 @@ def _reclaim_policy(requested: ReclaimPolicy, o: RestoreObserved) -> ReclaimPoli
 def new_persistent_volume(o: RestoreObserved, claim: PvcVolume, volume: VolumeFacts) -> NewPersistentVolume:
     old_bytes, source = o.memory.size_bytes, o.memory.resolved
     return NewPersistentVolume(
-        claim,
-        volume.id,
-        volume.size_gib,
-        _reclaim_policy(required(o.request.claim).reclaim_policy, o),
-        o.identity.uid,
-        volume.availability_zone if o.has_nodes_in_zone else "",
-        _driver_options(o, claim),
+        claim=claim,
+        volume_id=volume.id,
+        size_gib=volume.size_gib,
+        reclaim_policy=_reclaim_policy(required(o.request.claim).reclaim_policy, o),
+        restore_uid=o.identity.uid,
+        zone=volume.availability_zone if o.has_nodes_in_zone else "",
+        options=_driver_options(o, claim),
         grows=claim.volume_mode is VolumeMode.FILESYSTEM and bool(old_bytes and volume.size_gib * GIB > old_bytes),
         backup=f"{source.site} {source.backup_id} {source.snapshot_at.isoformat(timespec='seconds')}" if source else "",
     )

@@ -204,7 +204,9 @@ def _plan_empty(o: RestoreObserved) -> Step:
         return _conclude_dry_run(o, f"the bank has no backup of the PVC, which would get an empty volume of {gib} GiB")
     if not pvc.fs_type and o.around.storage_class and pvc.volume_mode is VolumeMode.FILESYSTEM:
         pvc = replace(pvc, fs_type=o.around.storage_class.fs_type)
-    placement = choose_placement(o.request.wanted, VolumeFacts(VolumeId(""), "", "", gib), required(o.offered))
+    placement = choose_placement(
+        o.request.wanted, VolumeFacts(id=VolumeId(""), name="", status="", size_gib=gib), required(o.offered)
+    )
     return ensure_finalizer(o) or PlanClaim(pvc, placement_for_pvc(o, placement, pvc), gib)
 
 

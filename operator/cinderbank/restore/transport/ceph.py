@@ -73,5 +73,9 @@ def _rbd_target(o: RestoreObserved, volume: VolumeFacts) -> RbdVolume | Step:
             RunWarning(CEPH_UNUSABLE, f"the new volume {volume.id} is {volume.status}, so it is not written")
         )
     return give_up_without_keys(o) or RbdVolume(
-        volume.id, volume.size_gib * GIB, o.ceph, clone_of=volume.source_volume_id, clone_of_snapshot=volume.snapshot_id
+        volume_id=volume.id,
+        size_bytes=volume.size_gib * GIB,
+        clusters=o.ceph,
+        clone_of=volume.source_volume_id,
+        clone_of_snapshot=volume.snapshot_id,
     )

@@ -188,7 +188,7 @@ class PvcVolume:
     """Only in a restore: what created the backed-up PVC."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NewPersistentVolume:
     """A PersistentVolume for one Cinder volume, reserved for one PVC in this namespace."""
 
@@ -203,7 +203,7 @@ class NewPersistentVolume:
     options: DriverOptions = field(default_factory=DriverOptions)
     grows: bool = False
     """True if the driver must grow the file system when it mounts it."""
-    backup: str = field(default="", kw_only=True)
+    backup: str = ""
     """The value of `lineage.RESTORED_BACKUP`. It outlasts the VolumeRestore."""
 
 

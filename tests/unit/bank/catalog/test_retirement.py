@@ -23,7 +23,14 @@ def run(day, pvcs, size=None, policy="daily", site="a", repeats=None, metadata=N
         **(tags or {}),
     }
     return [
-        Point(PointKey(site, f"{day}{pvc}", pvc), at, pvc, name, shared | {lineage.PVC_NAME_TAG: pvc}, metadata or {})
+        Point(
+            key=PointKey(site, f"{day}{pvc}", pvc),
+            at=at,
+            name=pvc,
+            backup_name=name,
+            tags=shared | {lineage.PVC_NAME_TAG: pvc},
+            metadata=metadata or {},
+        )
         for pvc in pvcs
     ]
 

@@ -69,7 +69,7 @@ def assert_the_runbook_gives(site, backup_id, weaker_kek_ids=()):
     ravage(site.store, site.store.destroy, site.store.now)
     bank, flaws = site.bank(at=(at := best_recovery_time(lives_of(site)))), []
     assert check_keys(bank.store, bank.keys).encrypted
-    assert bank.select(BackupSelector(VOLUME, require_verified=True)).backup_id == backup_id
+    assert bank.select(BackupSelector(volume_id=VOLUME, require_verified=True)).backup_id == backup_id
     assert site.read(backup_id, at=at) == site.content
     for level in (Level.EXISTENCE, Level.FULL):
         assert Checker(bank, CheckPlan(level, backup_id=backup_id), lambda _: None, flaws.append).run().ok == 1
@@ -289,7 +289,7 @@ def test_a_report_of_damage_that_the_thief_adds_does_not_hide_the_newest_backup(
     report_drill(site.store, SITE, str(uuid.uuid4()), layout.CommitKey(SITE, made, VOLUME), site.store.now)
     site.store.now += HOUR
     site.store.delete_many(list(site.store.objects))
-    assert site.bank(at=best_recovery_time(lives_of(site))).select(BackupSelector(VOLUME)).backup_id == made
+    assert site.bank(at=best_recovery_time(lives_of(site))).select(BackupSelector(volume_id=VOLUME)).backup_id == made
 
 
 @pytest.mark.parametrize("wipes", [False, True])
@@ -357,4 +357,6 @@ def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
     with pytest.raises(InvalidSpec, match=r"never had a key.*configuration file.*--bucket-time") as refused:
         check_keys(bank.store, bank.keys)
     assert refused.value.reason == "BankKeyMissing"
-    assert bank.select(BackupSelector(VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content
+    assert (
+        bank.select(BackupSelector(volume_id=VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content
+    )

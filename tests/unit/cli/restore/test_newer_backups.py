@@ -86,7 +86,7 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
         "cloudCredentialsRef": {"secretName": "s", "cloudName": "c"},
     }
     status = {"resolved": resolved, "source": {"volumeID": A, "name": "db"}, "plan": {"sizeGiB": 1}}
-    lost = Point(PointKey("a", backup_id(5), A), minute(5), "db", fault="one is gone")
+    lost = Point(key=PointKey("a", backup_id(5), A), at=minute(5), name="db", fault="one is gone")
     others = [replace(lost, at=minute(-DAY)), replace(lost, key=PointKey("a", backup_id(6), B), name="web")]
     pinned = with_lost_warnings(PlannedRestore("db", {"spec": spec, "status": status}), [lost, *others]).body["spec"]
     warnings = VolumeRestoreSpec.read(pinned, "spec").to_request(backup_id(0), "main").warnings

@@ -140,7 +140,7 @@ def test_a_restored_server_with_another_name_is_mentioned():
 
 
 def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
-    single = Point(PointKey("a", "alone", "data"), START + timedelta(2))
+    single = Point(key=PointKey("a", "alone", "data"), at=START + timedelta(2))
     _, [warning] = choose_server_set(run(1), "db", BackupSelector(), among=[single])
     assert "backup alone" in warning and "not part of a set" in warning
     locked = replace(single, unreadable=UnreadableBackup("BankKeyWrong", "configure key 12"))
@@ -176,7 +176,7 @@ def test_a_server_without_a_set_is_told_by_the_backups_of_its_volumes():
     def alone(volume, day, device, boot):
         tags = {lineage.SERVER_ID_TAG: "s1", lineage.SERVER_NAME_TAG: "db"}
         tags |= {lineage.SERVER_DEVICE_TAG: device, lineage.SERVER_BOOT_TAG: boot}
-        return Point(PointKey("a", f"{volume}-{day}", volume), START + timedelta(day), tags=tags)
+        return Point(key=PointKey("a", f"{volume}-{day}", volume), at=START + timedelta(day), tags=tags)
 
     among = [
         alone("root", 1, "/dev/vda", "true"),

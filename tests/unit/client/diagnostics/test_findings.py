@@ -20,7 +20,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import FreeQuota, VolumeFacts
 from tests.rig.paths import CLONE
 
-DB = VolumeFacts("1", "db", "in-use", 100)
+DB = VolumeFacts(id="1", name="db", status="in-use", size_gib=100)
 
 
 def test_advice_is_the_row_of_the_docs() -> None:

@@ -46,7 +46,8 @@ CASES = {
 @pytest.mark.parametrize(("restores", "snapshot_hour", "backups", "expected"), CASES.values(), ids=CASES)
 def test_whether_the_target_may_be_replaced(restores, snapshot_hour, backups, expected):
     ancestry = Ancestry(
-        Point(PointKey("a", str(hour), "target"), at(hour + 0.0001), fingerprint=it) for hour, it in backups.items()
+        Point(key=PointKey("a", str(hour), "target"), at=at(hour + 0.0001), fingerprint=it)
+        for hour, it in backups.items()
     )
     for volume, (parent, origin, hour) in restores.items():
         ancestry.add_metadata(volume, lineage.restored_volume_metadata(parent, {lineage.ORIGIN: origin}, at(hour)))

@@ -77,7 +77,7 @@ def test_a_template_that_asks_for_more_than_the_restored_volume_is_refused():
 
 def point(volume, claim="", **more):
     tags = dict(zip((lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG), claim.split("/"), strict=False))
-    return Point(PointKey("a", f"of-{volume}", volume), START, tags=tags if claim else {}, **more)
+    return Point(key=PointKey("a", f"of-{volume}", volume), at=START, tags=tags if claim else {}, **more)
 
 
 def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
@@ -92,7 +92,7 @@ def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
 def test_a_retained_volume_alone_does_not_prove_its_claim():
     def retained(name):
         metadata = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: name}
-        return Point(PointKey("a", "1", name), START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
+        return Point(key=PointKey("a", "1", name), at=START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
 
     assert pvcs_never_seen_bound([retained("gone"), retained("data"), point("2", "shop/data"), point("3")]) == {
         ("shop", "gone")

@@ -16,15 +16,19 @@ from tests.unit.client.restore.test_server_selection import DB, catalog
 UEFI = {"hw_firmware_type": "uefi"}
 SOURCE = SourceVolume(id="db", size_gib=1, bootable=True, image_metadata=UEFI)
 MARKS = {RESTORED_BACKUP_ID: "db@0", RESTORE_UID: "uid"}
-VOLUME = VolumeFacts("v", "db", "available", 1, bootable=True, image_metadata=UEFI, metadata=MARKS)
+VOLUME = VolumeFacts(
+    id="v", name="db", status="available", size_gib=1, bootable=True, image_metadata=UEFI, metadata=MARKS
+)
 [MATCHED] = catalog(DB).select("a").servers
 NAMED = replace(MATCHED, is_named=True)
 OUTDATED = replace(MATCHED, outdated="old")
-ORIGINAL = ServerFacts("db", "renamed", "project", "SHUTOFF")
+ORIGINAL = ServerFacts(id="db", name="renamed", project_id="project", status="SHUTOFF")
 
 
 def copy(mark="db/h0", **fields):
-    return ServerFacts("copy", "db", "project", metadata={RESTORED_FROM_KEY: mark}, volume_ids=("v",), **fields)
+    return ServerFacts(
+        id="copy", name="db", project_id="project", metadata={RESTORED_FROM_KEY: mark}, volume_ids=("v",), **fields
+    )
 
 
 def volume(**changes):

@@ -24,7 +24,7 @@ def at(hour):
 
 def single(volume, hour, server=None, site="a", **fields):
     tags = {lineage.SERVER_ID_TAG: server, lineage.SERVER_NAME_TAG: server} if server else {}
-    return [BackupRow(Point(PointKey(site, f"{volume}@{hour}", volume), at(hour), **{"tags": tags} | fields))]
+    return [BackupRow(Point(key=PointKey(site, f"{volume}@{hour}", volume), at=at(hour), **{"tags": tags} | fields))]
 
 
 def backup(server, hour, name=None, volumes=None, lacks="", **fields):

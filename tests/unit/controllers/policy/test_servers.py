@@ -14,9 +14,11 @@ from cinderbank.runs.intents import BACKUP_TAG
 from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
 from tests.unit.policy.children import volume, volume_id
 
-DB = ServerFacts(volume_id(101), "db-1", "p", volume_ids=(volume_id(1), volume_id(2)), metadata={"tier": "gold"})
-WEB = ServerFacts(volume_id(102), "web", "p", volume_ids=(volume_id(3),))
-BARE = ServerFacts(volume_id(103), "bare", "p")
+DB = ServerFacts(
+    id=volume_id(101), name="db-1", project_id="p", volume_ids=(volume_id(1), volume_id(2)), metadata={"tier": "gold"}
+)
+WEB = ServerFacts(id=volume_id(102), name="web", project_id="p", volume_ids=(volume_id(3),))
+BARE = ServerFacts(id=volume_id(103), name="bare", project_id="p")
 OF_DB = {"servers": {"names": ["db-*"]}}
 
 
@@ -116,7 +118,7 @@ def test_a_run_includes_a_volume_that_was_created_since_the_volumes_were_listed(
 
 def test_a_shared_volume_describes_the_server_that_has_no_other():
     house = House(selector=OF_DB, trigger="now")
-    twin = ServerFacts(volume_id(104), "db-2", "p", volume_ids=(volume_id(2),))
+    twin = ServerFacts(id=volume_id(104), name="db-2", project_id="p", volume_ids=(volume_id(2),))
     house.clouds.nova.cloud.servers = {DB.id: DB, twin.id: twin}
     house.settle()
     assert sorted(each["spec"]["server"]["name"] for each in house.children()) == ["db-1", "db-2"]

@@ -195,7 +195,12 @@ def test_who_does_not_know_yet_whether_a_crd_goes_waits_and_does_nothing() -> No
 
 
 RESOLVED = ResolvedBackup(
-    BackupId("01JD0000000000000000000000"), "second", "site-a", NOW, "Named", "spec.source names it"
+    backup_id=BackupId("01JD0000000000000000000000"),
+    bank_name="second",
+    site="site-a",
+    snapshot_at=NOW,
+    reason="Named",
+    message="spec.source names it",
 )
 
 

@@ -34,7 +34,14 @@ WANTED = PvcVolume("data", "restored-uid-1", "", ("ReadWriteOnce",), VolumeMode.
 
 
 def new_volume(zone: str = "") -> NewPersistentVolume:
-    return NewPersistentVolume(WANTED, VolumeId("vol-1"), 3, ReclaimPolicy.DELETE, "uid-1", zone)
+    return NewPersistentVolume(
+        claim=WANTED,
+        volume_id=VolumeId("vol-1"),
+        size_gib=3,
+        reclaim_policy=ReclaimPolicy.DELETE,
+        restore_uid="uid-1",
+        zone=zone,
+    )
 
 
 def test_a_persistent_volume_is_reserved_for_its_claim() -> None:

@@ -26,7 +26,16 @@ CLASS = {
 def test_the_options_of_a_class_reach_the_persistent_volume_and_its_successor():
     found = class_facts(CLASS)
     assert (found.volume_type, found.zones, found.fs_type, found.deletes) == ("ssd", ("az1",), "xfs", True)
-    wanted = NewPersistentVolume(CLAIM, "id", 2, ReclaimPolicy.DELETE, "1", "az1", found.options, grows=True)
+    wanted = NewPersistentVolume(
+        claim=CLAIM,
+        volume_id="id",
+        size_gib=2,
+        reclaim_policy=ReclaimPolicy.DELETE,
+        restore_uid="1",
+        zone="az1",
+        options=found.options,
+        grows=True,
+    )
     body = persistent_volume_body(wanted, "shop")
     assert body["spec"]["csi"] == {
         "driver": CSI_DRIVER,
