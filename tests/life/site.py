@@ -134,7 +134,13 @@ class FakeClouds:
         secret = require_secret(self.secrets, namespace, secret_name)
         place = {"auth_url": KEYSTONE, "project": "project", "origin": "project", "has_endpoint_overrides": False}
         return SimpleNamespace(
-            **self.clients, **place, whereabouts="here", secret=secret, name=cloud_name, for_job=lambda: None
+            **self.clients,
+            **place,
+            whereabouts="here",
+            secret=secret,
+            name=cloud_name,
+            authorities=None,
+            for_job=lambda: None,
         )
 
     def projects(self):
