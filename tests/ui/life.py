@@ -232,8 +232,9 @@ def claims_that_were_frozen_together_go_back_together(page):
 
 @scene
 def a_failed_rollback_is_retried_as_a_whole(page):
+    page.change("VolumeBackupPolicy", "db", suspend=True)  # a later scene needs a restored volume without a backup
     page.fail_jobs(True)
-    page.deeds.confirm(page.plan("rollback", **page.backup_of_claim("wal", 0)))
+    page.deeds.confirm(page.plan("rollback", **page.backup_of_claim("wal", -2)))
     page.site.run(10 * MINUTE)
     page.fail_jobs(False)
     assert page.contents() == ["live"] * 2
@@ -277,6 +278,8 @@ def an_edit_changes_only_its_fields_and_counts_the_deletions(page):
     page.change("VolumeBackupPolicy", "nightly", selector={"volumeNames": ["a, b"]})
     form = page.deeds.offer({"deed": "edit", "namespace": "team", "name": "nightly"})["values"]["form"]
     assert "volumeNames" not in form
+    assert "About" not in str(page.plan("edit", name="nightly", form=form | {"keepLast": "1"})["warnings"])
+    page.change("VolumeBackupPolicy", "nightly", suspend=True)  # so the triggers of the last scene are its schedule
     before, count = page.team.policy("nightly")["spec"], len(page.rows("backups", policy="nightly"))
     plan, _ = page.do("edit", "patch", name="nightly", form=form | {"keepLast": "1", "labels": "a=b"})
     assert f"About {count // 2} of the {count} backups" in plan["warnings"][-1], plan

@@ -26,6 +26,7 @@ NOT_OBSERVERS = {
     ),  # limited by size or age
     *("PvcWatches", "Metrics", "ServedNamespaces", "Operator", "Workers"),  # nothing per object
     *("RunQueue", "Slots"),  # their owners call `leave`
+    "BankedBackups",  # a part of the inventory, which tells it
     "KubeSecrets",  # drops a Secret when no object waits for it
     "WorkQueue",  # drops a key after its last reconciliation
 }

@@ -27,7 +27,7 @@ OTHER_FORMAT = re.compile(
 SUGGESTED_OPTION = re.compile(r"--(as-of|bucket-time)[ =]\{[^{}]+\}")
 FOR_PROGRAMS = {
     "bank/bank.py": 1,
-    "bank/format/manifest.py": 1,
+    "bank/format/manifest.py": 2,
     "bank/format/records.py": 2,
     "bank/history/point_in_time.py": 2,
     "bank/metadata/damage_reports.py": 1,
@@ -46,7 +46,7 @@ FOR_PROGRAMS = {
     "kube/leader_election.py": 1,
     "kube/status_writer.py": 1,
     "kube/summaries.py": 1,
-    "lineage.py": 1,
+    "lineage.py": 2,
     "logs.py": 1,
     "model.py": 1,
     "openstack/glance.py": 1,

@@ -8,7 +8,7 @@ from dataclasses import fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import Field, ValidationError, create_model
+from pydantic import Field, PrivateAttr, ValidationError, create_model
 
 from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
@@ -591,10 +591,18 @@ class VolumeBackupPolicySpec(ApiModel):
     Allow creates another backup, and Replace also cancels the previous one. Both skip a volume with 10 running backups.
     The field has no effect with group."""
 
+    _group_members: VolumeSelector | None = PrivateAttr(None)
+
     @property
     def volumes(self) -> VolumeSelector:
         """The selector; for a group it matches nothing until the members are known."""
-        return self.selector or VolumeSelector()
+        return self.selector or self._group_members or VolumeSelector()
+
+    def with_group_members(self, volume_ids: tuple[str, ...]) -> VolumeBackupPolicySpec:
+        """Return a copy whose `volumes` are these. Its fields stay as the user wrote them, so it is still valid."""
+        copy = self.model_copy()
+        copy._group_members = VolumeSelector.model_construct(volume_ids=volume_ids)
+        return copy
 
     @property
     def is_one_unit(self) -> bool:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from cinderbank import lineage
 from cinderbank.api.view import VolumeBackup
 from cinderbank.bank.catalog.membership import Membership, read_membership
-from cinderbank.bank.catalog.run_history import RunMember, read_objective
+from cinderbank.bank.catalog.run_members import RunMember, read_objective
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.objects import Key
 from cinderbank.policy.restorable import BankedBackup, RestorablePoints, restorable_points

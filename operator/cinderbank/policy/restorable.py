@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.catalog.run_choice import choose_backups
-from cinderbank.bank.catalog.run_history import RunMember, histories_among, objective_ends_at
+from cinderbank.bank.catalog.run_members import RunMember, histories_among, objective_ends_at
 from cinderbank.facts import VolumeId
 from cinderbank.policy.objective import Objective
 

@@ -2,7 +2,7 @@
 
 import json
 import shlex
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from pathlib import Path
 
 import pytest
@@ -180,6 +180,16 @@ def test_a_new_bank_inherits_no_key_and_none_is_deleted(site):
         site.forget_bank()
     assert names == ["main-key", "main-key-2", "main-key-2", "main-key-3"]
     assert [[*site.secret(name)] for name in dict.fromkeys(names)] == [[key.id] for key in keys.values()]
+
+
+def test_neither_another_name_for_the_key_nor_an_entry_that_is_no_key_needs_another_secret(site):
+    key = generate_kek(Path("own"))
+    site.inits("--key-file own")
+    data = site.kube.objects[secret_path("default", "main-key")]["data"]
+    data |= {"current.key": data.pop(key.id), "notes": b64encode(b"not a key").decode()}
+    site.forget_bank()
+    site.inits("--key-file own")
+    assert site.spec()["encryption"]["keySecretRef"]["name"] == "main-key"
 
 
 def test_a_bank_keeps_the_secret_with_its_own_keys(site):

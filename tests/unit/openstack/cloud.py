@@ -157,11 +157,11 @@ class Cloud:
     def _log_in(self, credential: dict[str, str]) -> Answer:
         if refusal := self.application_credentials.refusal_of_login(credential):
             return Answer(*refusal)
+        self.tokens += 1
         body = self._token()
         if stored := self.application_credentials.stored.get(credential.get("id")):
             body["token"]["user"]["id"] = stored["user_id"]
             body["token"]["project"]["id"] = stored["project_id"]
-        self.tokens += 1
         return Answer(201, body, {"X-Subject-Token": f"gAAAAA{self.tokens:040}"})
 
     def _version(self, name: str, path: str) -> dict[str, Any]:

@@ -30,7 +30,8 @@ from typing import TypeVar
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
 from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW, build_namesake, is_younger
-from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
+from cinderbank.bank.catalog.run_history import HistoryReader
+from cinderbank.bank.catalog.run_members import RunMember
 from cinderbank.bank.catalog.search_cache import SearchCache, refresh_volume
 from cinderbank.bank.catalog.selector import Point, SelectorDecision, VolumeKey
 from cinderbank.bank.catalog.volume_listing import SiteListing, SiteTooLargeError, VolumeListing

@@ -22,7 +22,7 @@ from itertools import islice
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing, selector, volume_listing
-from cinderbank.bank.catalog.run_history import RunMember
+from cinderbank.bank.catalog.run_members import RunMember
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.catalog.volume_listing import SiteListing, SiteTooLargeError, VolumeListing
 from cinderbank.bank.metadata import state

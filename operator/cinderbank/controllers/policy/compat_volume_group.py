@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeSelector
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec
@@ -23,7 +23,7 @@ def with_members(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> Vo
     if spec.group is None:
         return spec
     members = _cloud(context, key, spec).groups.members(spec.group.group_id)
-    return spec.model_copy(update={"selector": VolumeSelector.model_construct(volume_ids=members)})
+    return spec.with_group_members(members)
 
 
 def holds_snapshot(raw: Raw) -> bool:

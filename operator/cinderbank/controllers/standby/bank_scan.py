@@ -14,7 +14,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
 from cinderbank.bank.catalog.retirement import activity_of_pvcs
 from cinderbank.bank.catalog.run_choice import choose_backups
-from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
+from cinderbank.bank.catalog.run_history import HistoryReader
+from cinderbank.bank.catalog.run_members import RunMember
 from cinderbank.bank.catalog.selector import Point, lineage_metadata
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
 from cinderbank.errors import InvalidSpec

@@ -10,7 +10,7 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
-from cinderbank.bank.catalog.run_history import RunMember
+from cinderbank.bank.catalog.run_members import RunMember
 from cinderbank.controllers.standby.bank_scan import BankScanner
 from cinderbank.facts import BackupSelector, SelectedBackup
 from cinderbank.policy.restorable import BankedBackup, restorable_points

@@ -35,7 +35,8 @@ def test_an_interrupted_rollback_is_continued_by_either_command(command, words, 
     [raw] = build_set_members("interrupted", digest, {"data": with_replace_mode({}, "data", "old")}).values()
     raw["metadata"]["namespace"] = "team"
     kube.put(object_path("VolumeRestore", "team", name := raw["metadata"]["name"]), raw)
-    monkeypatch.setattr("cinderbank.cli.restore.command.cluster_of", lambda _: Cluster(kube, "team"))
+    for module in ("command", "granting"):
+        monkeypatch.setattr(f"cinderbank.cli.restore.{module}.cluster_of", lambda _: Cluster(kube, "team"))
     monkeypatch.setattr("cinderbank.cli.backends.in_cluster._poll_states", lambda _, objects, *more: [objects])
     mode = ["--replace"] if command == "restore" and "--undo" not in words else []
 
