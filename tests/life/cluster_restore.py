@@ -2,16 +2,15 @@
 
 import base64
 import json
-import threading
 from concurrent.futures import Executor, Future
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
-from tests.fakes import s3_server
 from tests.life.clock import DAY, HOUR
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
+from tests.life.shared_cluster import SECRETS, SPEC
+from tests.life.two_clusters import ReplaceableCluster
 
 PARENT, BACKUP, RESTORE = "ClusterBackupBank", "VolumeBackup", "VolumeRestore"
 DATA = {("shop", "data"): "prices", ("team", "data"): "orders", ("team", "logs"): "lines"}
@@ -27,24 +26,7 @@ class _SerialExecutor(Executor):
         return future
 
 
-class RecoveryCluster(SharedCluster):
-    def create(self, kind, namespace, name, spec, **metadata):
-        """Serve the bucket of a recovery site on loopback, because the CLI reads it. The server ends with the scene."""
-        if kind == PARENT and spec["bank"]["site"] != "site-a":
-            bucket = spec["bank"]["s3"]["bucket"]
-            server = s3_server.S3Server(self.stores[bucket])
-            server.bucket, server.secrets = bucket, [SECRETS["bank"]["secret-access-key"].decode()]
-            threading.Thread(target=server.serve_forever, daemon=True).start()
-            self.s3_requests = server.requests
-            spec = deep_merge(spec, {"bank": {"s3": {"endpoint": server.url}}})
-        return super().create(kind, namespace, name, spec, **metadata)
-
-    def fail_over(self, name="cluster", **changes):
-        """Lose the cluster, and apply the manifest in a new one. The operator has not seen it yet."""
-        self.new_cluster()
-        self.cloud.volumes.clear()
-        self.create(PARENT, "", name, deep_merge(deep_merge(SPEC, {"bank": {"site": "site-b"}}), changes))
-
+class RecoveryCluster(ReplaceableCluster):
     def restore(self, *options, code=0, says=()):
         done = self.command(*COMMAND, *options)
         assert done.code == code and all(each in done.text for each in says), done.text

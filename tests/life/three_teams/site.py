@@ -13,10 +13,10 @@ from cinderbank.runs.intents import is_temporary
 from tests.fakes.faults import Faults
 from tests.fakes.pods import Freeze
 from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster_restore import RecoveryCluster
 from tests.life.jobs import Jobs
 from tests.life.shared_cluster import SECRETS, Prefix
 from tests.life.site import Cloud, FakeClouds, OnFakes, Store
+from tests.life.two_clusters import ReplaceableCluster
 from tests.life.watches import Staleness
 
 PARENT = "ClusterBackupBank"
@@ -130,7 +130,7 @@ class _Jobs(Jobs):
         return self.site.own_cloud.images.get(image_id) or super()._image(image_id)
 
 
-class ThreeTeams(RecoveryCluster):
+class ThreeTeams(ReplaceableCluster):
     job_runner = _Jobs
     exact_seconds = 20
 
