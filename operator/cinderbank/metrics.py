@@ -69,6 +69,7 @@ GAUGES = {
     "cluster_bank_lost_pvcs": (("name",), "PVCs of selected namespaces that have the phase Lost."),
     "cluster_bank_suspended_pvcs": (("name",), "PVCs that are skipped because their namespace is suspended."),
     "cluster_bank_unbound_pvcs": (("name",), "PVCs of selected namespaces that have no volume yet."),
+    "cluster_bank_own_bank_only_pvcs": (("name",), "Always 0: only backups in the cluster's bank protect a PVC."),
     "standby_ready": (BY_OBJECT, "1 if the VolumeStandby is Ready, else 0."),
     "standby_lag_seconds": (
         BY_OBJECT,

@@ -59,8 +59,8 @@ MUTANTS = {
         "policy/objective.py",
         "is_in_cluster_bank",
         "True",
-        "protected",
-        "backs_up_from_its_own_cloud",
+        "floor",
+        "backs_up_into_its_own_bank the_team_rests",
     ),
     "the default policy is no floor": (
         "controllers/policy/floor.py",
@@ -102,7 +102,7 @@ MUTANTS = {
     "a requested backup displaces a scheduled one": (
         "policy/histories.py",
         "only_scheduled",
-        "history",
+        "list(backups)",
         "requests",
         "backups_are_requested_at_random_times",
     ),
@@ -117,7 +117,7 @@ MUTANTS = {
         "bank/data/reporting_reader.py",
         "record",
         "error",
-        "runbook",
+        "protected",
         "a_drill_meets_a_flipped_bit_that_all_backups_need",
     ),
     "no backup reads back": (

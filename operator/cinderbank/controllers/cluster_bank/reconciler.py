@@ -147,6 +147,7 @@ class ClusterBankReconciler:
             "cluster_bank_lost_pvcs": {name: each.lost for name, each in counts.items()},
             "cluster_bank_suspended_pvcs": {name: each.suspended for name, each in counts.items()},
             "cluster_bank_unbound_pvcs": {name: each.unbound for name, each in counts.items()},
+            "cluster_bank_own_bank_only_pvcs": dict.fromkeys(counts, 0),
         }
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
