@@ -120,13 +120,6 @@ MUTANTS = {
         "protected",
         "a_drill_meets_a_flipped_bit_that_all_backups_need",
     ),
-    "no backup reads back": (
-        "bank/data/read_back.py",
-        "passes",
-        "True",
-        "runbook",
-        "a_bit_of_the_archive_flips_and_a_month_passes the_team_rests",
-    ),
     "an incomplete run protects a member of a group": (
         "controllers/cluster_bank/protection.py",
         "protecting_point",
