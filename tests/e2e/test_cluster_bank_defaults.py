@@ -37,7 +37,8 @@ def completed_backups(home, count):
 def let_the_night_come(admin):
     """Moves the daily run to the next minute."""
     soon = datetime.now(UTC) + timedelta(seconds=75)
-    admin.home.patch("cbank", "cluster", {"spec": {"policy": {"schedule": f"{soon.minute} {soon.hour} * * *"}}})
+    policy = {"schedule": f"{soon.minute} {soon.hour} * * *", "jitter": None}
+    admin.home.patch("cbank", "cluster", {"spec": {"policy": policy}})
 
 
 def delete_a_chunk(bucket):

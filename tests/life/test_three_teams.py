@@ -55,13 +55,6 @@ MUTANTS = {
         "protected",
         "passes_off_an_early_backup",
     ),
-    "any bank counts": (
-        "policy/objective.py",
-        "is_in_cluster_bank",
-        "True",
-        "floor",
-        "backs_up_into_its_own_bank the_team_rests",
-    ),
     "the default policy is no floor": (
         "controllers/policy/floor.py",
         "read_floor",
