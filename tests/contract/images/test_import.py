@@ -229,7 +229,9 @@ def test_a_device_with_large_sectors_causes_a_warning(bank, disk):
 @pytest.mark.parametrize("kind", ["qcow2", "vmdk stream", "vhdx", "vhd fixed", "vdi"])
 def test_the_partition_table_in_a_container_is_read(bank, kind):
     Path("raw").write_bytes(gpt_disk(EFI, 4096)[: DISK_BYTES // 2])
-    bank(f"import image --name web --format {make(kind)}")
+    command = f"import image --name web --format {make(kind)}"
+    assert "--allow-incomplete" in bank(command, 1)
+    bank(f"{command} --allow-incomplete")
     assert all(each in bank.err for each in ("part of a disk", "4096-byte sectors", "hw_firmware_type"))
 
 

@@ -14,7 +14,7 @@ from cinderbank.policy.floor import (
     with_due_catch_up,
     with_floor_groups,
 )
-from cinderbank.policy.objective import Objective
+from cinderbank.policy.objective import Objective, is_in_cluster_bank
 from cinderbank.policy.restorable import RestorablePoint
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
 from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, parse_schedule
@@ -145,3 +145,11 @@ def test_when_a_run_starts_outside_the_schedule(overdue, memory, children, expec
         assert decision.began and decision.memory.run == Run(at(10)) and decision.memory.last_run_at == at(10)
     else:
         assert (decision, due_at) == (before, expected)
+
+
+@pytest.mark.parametrize(
+    ("bank", "credentials_of", "counts"),
+    [("cluster", "cluster", True), ("own", "cluster", False), ("cluster", "", False)],
+)
+def test_a_backup_counts_only_in_the_clusters_bank_and_from_its_cloud(bank, credentials_of, counts):
+    assert is_in_cluster_bank(replace(child(1), bank=bank, cluster_bank=credentials_of), "cluster") == counts
