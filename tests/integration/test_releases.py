@@ -50,7 +50,8 @@ def test_every_stored_object_and_its_status_are_valid(home, release):
 def test_the_objects_of_a_cluster_with_teams_are_valid(home, release):
     objects = []
     for raw in shared_cluster(release):
-        name = f"{raw['metadata'].get('namespace', home.name)}-{raw['metadata']['name']}"
+        namespace = raw["metadata"].get("namespace")
+        name = f"{f'{release}-{namespace}' if namespace else home.name}-{raw['metadata']['name']}"
         objects.append({**raw, "metadata": {"name": name}})
     try:
         assert_apply_with_their_status(home, objects)

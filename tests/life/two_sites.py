@@ -56,7 +56,8 @@ class CinderApi(Cloud):
 
     def respond(self, adapter, request):
         """Takes the place of `HTTPAdapter.send`."""
-        answer = self.answer_to(Request(request.method, urlsplit(request.url).path, {}, {}, b""))
+        sent = (request.body or "").encode()
+        answer = self.answer_to(Request(request.method, urlsplit(request.url).path, {}, {}, sent))
         headers = {"Content-Type": "application/json", "x-openstack-request-id": REQUEST_ID} | answer.headers
         body = io.BytesIO(json.dumps(answer.body).encode())
         return adapter.build_response(
