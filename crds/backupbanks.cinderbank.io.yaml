@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6018f301119196e3
+    cinderbank.io/schema-hash: c8d9085ea8ce7b0c
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -845,6 +845,14 @@ spec:
                           description: True if the site has made a backup since. Until then, only its
                             own earlier backups are hidden at other sites.
                           type: boolean
+                    maxItems: 4096
+                  laterOwners:
+                    description: UIDs of the Namespaces that got this name later, at another site. Their
+                      backups are hidden.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 1024
                     maxItems: 4096
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace

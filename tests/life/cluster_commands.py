@@ -264,6 +264,20 @@ def init_with_now_fails_if_it_skips_a_volume(site):
         site.admin("init --cluster --now")
 
 
+def init_with_now_also_runs_the_policies_of_teams(site):
+    with _store(site):
+        site.add_pvc("team", "db", "rows", {"app": "db"})
+        spec = {"schedule": "@daily", "selector": {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}}
+        site.create("VolumeBackupPolicy", "team", "db", spec | {"template": {"spec": {}}})
+        site.create("VolumeBackupPolicy", "team", "paused", spec | {"template": {"spec": {}}, "suspend": True})
+        site.run(60)
+        site.admin("init --cluster --now")
+        site.run(180)
+        assert site.summary["pvcs"]["protected"] == 3
+        policies = {each["metadata"]["labels"].get("cinderbank.io/policy") for each in site.all("VolumeBackup")}
+        assert policies == {"cluster", "db"}
+
+
 def init_keeps_the_backups_of_an_earlier_cluster_bank(site):
     def policy():
         return site.get(PARENT, "")["spec"]["policy"]

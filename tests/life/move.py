@@ -578,3 +578,21 @@ def a_plan_does_not_grant_a_recreated_namespace(sites):
     a.add_pvc("shop", "files")
     _has_moved(sites, "shop")
     assert "visibility" not in a.get("BackupBank", "shop")["status"]
+
+
+def the_backups_of_a_recreated_namespace_are_hidden_from_the_other_site_until_a_grant(sites):
+    a, b = sites.a, sites.b
+
+    def listed_at(site):
+        sites.run(20 * MINUTE)
+        return {each["spec"]["backupID"] for each in site.all("RecoveryPoint")}
+
+    a.delete_namespace("shop")
+    a.add_namespace("shop")
+    a.add_pvc("shop", "payroll")
+    sites.run()
+    sites.runs("backup --pvc payroll -n shop --context a --wait")
+    [of_new_team] = [it["status"]["backupID"] for it in a.all("VolumeBackup") if it["metadata"]["namespace"] == "shop"]
+    assert of_new_team in listed_at(a) - listed_at(b)
+    sites.runs(SHOP, "is granted")
+    assert of_new_team in listed_at(b)

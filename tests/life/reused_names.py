@@ -338,7 +338,7 @@ def the_runbook_at_another_site_restores_the_live_owner(site):
     site.reuse()
     site.back_up_new_team()
     site.fail_over()
-    assert "earlier owner" in site.admin(f"{RUNBOOK} --site site-a").text
+    assert "another owner" in site.admin(f"{RUNBOOK} --site site-a").text
     assert site.restored() == [("shop", "data"), ("team", "data")]
     site.sync({("shop", "data"): "prices", ("team", "data"): NEW})
     site.admin("rollback --pvc data -n team --site site-a --yes")

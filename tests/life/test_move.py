@@ -17,6 +17,7 @@ SLOW = [
     "a_lost_reservation*",
     "unchecked*",
     "a_plan_does_not_grant*",
+    "*_until_a_grant",
 ]
 
 

@@ -37,6 +37,8 @@ class VisibilityStatus(ApiModel):
     """When this Namespace was created."""
     successions: Annotated[tuple[SuccessionStatus, ...], Field(max_length=4096)] = ()
     """The last change of the owner at each site. The backups from before it are hidden."""
+    later_owners: Annotated[tuple[ShortText, ...], Field(max_length=4096)] = ()
+    """UIDs of the Namespaces that got this name later, at another site. Their backups are hidden."""
 
     @classmethod
     def of(cls, visibility: Visibility, *, hides_backups: bool) -> VisibilityStatus:
@@ -46,8 +48,11 @@ class VisibilityStatus(ApiModel):
             namespace_uid=visibility.namespace_uid,
             created_time=visibility.created_at,
             successions=tuple(SuccessionStatus(**asdict(each)) for each in visibility.successions),
+            later_owners=visibility.later_owners,
         )
 
     def to_domain(self, namespace: str) -> Visibility:
         successions = tuple(each.to(Succession) for each in self.successions)
-        return Visibility(namespace, self.namespace_uid, self.created_time, successions, self.needs_grant)
+        return Visibility(
+            namespace, self.namespace_uid, self.created_time, successions, self.needs_grant, self.later_owners
+        )

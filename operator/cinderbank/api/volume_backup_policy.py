@@ -13,6 +13,7 @@ from pydantic import Field, PrivateAttr, ValidationError, create_model
 from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
+from cinderbank.backup.sets import OnError
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
     AGE_COLUMN,
@@ -603,6 +604,15 @@ class VolumeBackupPolicySpec(ApiModel):
         copy = self.model_copy()
         copy._group_members = VolumeSelector.model_construct(volume_ids=volume_ids)
         return copy
+
+    def with_optional_hooks(self) -> VolumeBackupPolicySpec:
+        """Return a copy whose hooks all have onError: Continue."""
+        backup = self.template.spec
+        if not backup.hooks:
+            return self
+        hooks = tuple(each.model_copy(update={"on_error": OnError.CONTINUE}) for each in backup.hooks)
+        template = self.template.model_copy(update={"spec": backup.model_copy(update={"hooks": hooks})})
+        return self.model_copy(update={"template": template})
 
     @property
     def is_one_unit(self) -> bool:

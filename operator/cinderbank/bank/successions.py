@@ -36,19 +36,25 @@ def find_visibility(bank: StoredBank, tenure: Tenure, stored: list[Succession]) 
     needs_grant = is_successor and not tenure.grants
     store = bank.within(MAX_SCAN_SECONDS)
     last_of_site: dict[str, Succession] = {}
+    later_owners = []
     for each in sorted(stored, key=lambda each: each.since):
-        # A namespace that made backups before the change continues the earlier owner, for example after a move.
-        is_earlier_owner = _has_backups(store, bank.site, tenure.created_at, until=each.since)
-        if not (is_earlier_owner or tenure.is_lifted(each)):
+        if tenure.is_lifted(each):
+            continue
+        if _has_backups(store, bank.site, tenure.created_at, until=each.since):
+            # A namespace that made backups before the change continues the earlier owner, for example after a move.
+            later_owners.append(each.namespace_uid)
+        else:
             last_of_site[each.site] = each
     if needs_grant:
         last_of_site[bank.site] = _succession_of(bank, tenure)
-    if not last_of_site:
+    if not last_of_site and not later_owners:
         return None
     successions = tuple(
         replace(each, has_backups=_has_backups(store, site, each.since)) for site, each in sorted(last_of_site.items())
     )
-    return Visibility(tenure.namespace, tenure.namespace_uid, tenure.created_at, successions, needs_grant)
+    return Visibility(
+        tenure.namespace, tenure.namespace_uid, tenure.created_at, successions, needs_grant, tuple(later_owners)
+    )
 
 
 def _has_backups(store: ObjectStore, site: str, since: datetime, until: datetime | None = None) -> bool:

@@ -91,7 +91,7 @@ def _file_option(name: str, text: str) -> Option:
         metavar="LABELS",
         help="with --cluster: serve only the namespaces with these labels, such as backup=true",
     ),
-    Option("--now", action="store_true", help="with --cluster: also start a run of the default policy now"),
+    Option("--now", action="store_true", help="with --cluster: also run all policies of this bank now"),
     Option("--read-only", action="store_true", help="use this bank only for restores"),
     Option(
         "--failover-from",

@@ -1,9 +1,9 @@
-"""`cinderbank init --cluster --now`: starts a run of the default policy in all namespaces."""
+"""`cinderbank init --cluster --now`: runs all policies of the cluster's bank."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from enum import Enum, auto
 
@@ -11,6 +11,7 @@ from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackupBankSpec
 from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.init_failover import START_TIMEOUT_SECONDS
 from cinderbank.cli.output.formats import say
@@ -72,10 +73,12 @@ def report_run(cluster: Cluster, raw: Raw) -> int:
     has left out, and return the exit code."""
     parent = ClusterBackupBank(raw)
     trigger = (parent.spec.policy.trigger if parent.spec.policy else None) or ""
-    policies = _await_runs(cluster, parent.metadata.name, trigger)
+    name = parent.metadata.name
+    policies = _await_runs(cluster, trigger, lambda each: _is_default(each, name), f"{CLUSTER_BANK_LABEL}={name}")
+    policies += _run_policies_of_teams(cluster, name, trigger, defaults=policies)
     namespaces: dict[_RunState, list[str]] = {state: [] for state in _RunState}
-    for each in policies:
-        namespaces[_run_state(each, trigger)].append(each.metadata.namespace)
+    for state, namespace in dict.fromkeys((_run_state(each, trigger), each.metadata.namespace) for each in policies):
+        namespaces[state].append(namespace)
     # A namespace has no default policy if, for example, an object of the team has its name.
     with_problem = {each.namespace for each in parent.status.problems or ()}
     namespaces[_RunState.WAITING] += sorted(with_problem - {each.metadata.namespace for each in policies})
@@ -115,13 +118,46 @@ def _run_state(policy: VolumeBackupPolicy, trigger: str) -> _RunState:
     return _RunState.WAITING
 
 
-def _await_runs(cluster: Cluster, name: str, trigger: str) -> list[VolumeBackupPolicy]:
-    """Return the default policies once none waits for its run, or none has started one for some time. The operator
+def _is_default(policy: VolumeBackupPolicy, cluster_bank: str) -> bool:
+    return policy.metadata.name == cluster_bank
+
+
+def _run_policies_of_teams(
+    cluster: Cluster, name: str, trigger: str, defaults: Sequence[VolumeBackupPolicy]
+) -> list[VolumeBackupPolicy]:
+    """Trigger the policies to which a default policy leaves PVCs, and return them once their runs have started."""
+    # In the other namespaces, the PVCs may be empty or outdated.
+    may_run = (_RunState.STARTED, _RunState.NOTHING_TO_DO)
+    namespaces = {each.metadata.namespace for each in defaults if _run_state(each, trigger) in may_run}
+    triggered = set()
+    for raw in list(cluster.all(VOLUME_BACKUP_POLICY, everywhere=True)):
+        policy = VolumeBackupPolicy(raw)
+        if policy.metadata.namespace in namespaces and _protects_pvcs(raw, name):
+            cluster.api.merge_patch(cluster.path(raw), {"spec": {"trigger": trigger}})
+            triggered.add(policy.metadata.uid)
+    return _await_runs(cluster, trigger, lambda each: each.metadata.uid in triggered) if triggered else []
+
+
+def _protects_pvcs(raw: Raw, cluster_bank: str) -> bool:
+    """Return True for a team's policy on which the default policy relies. It covers the PVCs of any other itself."""
+    policy = VolumeBackupPolicy(raw)
+    if _is_default(policy, cluster_bank) or policy.spec.suspend or not policy.status.volumes_selected:
+        return False
+    try:
+        return VolumeBackupPolicySpec.read(raw.get("spec"), "spec").writes_to_cluster_bank(cluster_bank)
+    except InvalidSpec:
+        return False
+
+
+def _await_runs(
+    cluster: Cluster, trigger: str, is_wanted: Callable[[VolumeBackupPolicy], bool], labels: str = ""
+) -> list[VolumeBackupPolicy]:
+    """Return the wanted policies once none waits for its run, or none has started one for some time. The operator
     starts the runs of a large cluster one after another."""
     fewest_waiting, deadline = None, 0.0
     while True:
-        listed = cluster.all(VOLUME_BACKUP_POLICY, f"{CLUSTER_BANK_LABEL}={name}", everywhere=True)
-        policies = [each for each in map(VolumeBackupPolicy, listed) if each.metadata.name == name]
+        listed = cluster.all(VOLUME_BACKUP_POLICY, labels, everywhere=True)
+        policies = [each for each in map(VolumeBackupPolicy, listed) if is_wanted(each)]
         waiting = sum(_run_state(each, trigger) is _RunState.WAITING for each in policies)
         if waiting and fewest_waiting is None:
             say("Waiting for the operator to create the backups. It continues if you interrupt this command.")

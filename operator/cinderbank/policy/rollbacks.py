@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from cinderbank.facts import VolumeId
+from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.schedule import RunDecision, with_run_begun
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
 MAX_WAIT = timedelta(minutes=15)
 """How long the run waits for other rollbacks and for running backups. Either may be stuck."""
@@ -55,6 +55,19 @@ def with_run_after_rollback(
     if due_at > run_at:
         return decision, due_at
     return with_run_begun(decision, run_at), None
+
+
+def is_stopped_since_rollback(rollbacks: Rollbacks, selected: Sequence[VolumeFacts], children: Sequence[Child]) -> bool:
+    """Return True if a volume has had no good backup since its rollback, and nothing can write to any of the volumes.
+    Hooks then find no Pod. That must not fail the run, or the discarded data would stay the newest in the bank."""
+    if any(each.is_attached for each in selected):
+        return False
+    newest = newest_good_backups(children)
+    for volume in selected:
+        completed_at = rollbacks.completed_at.get(volume.id)
+        if completed_at and (volume.id not in newest or newest[volume.id].point_at < completed_at):
+            return True
+    return False
 
 
 def _run_owed_since(completed_at: datetime, backups: Sequence[Child], last_run_at: datetime | None) -> datetime | None:

@@ -36,6 +36,8 @@ class Visibility:
     """The last one of each site."""
     needs_grant: bool = False
     """True if this Namespace is the new owner of one of `successions`, and has no grant."""
+    later_owners: tuple[str, ...] = ()
+    """The UIDs of the Namespaces that got the name at another site while this one went on with the earlier data."""
 
     @property
     def earliest(self) -> datetime:
@@ -46,6 +48,8 @@ class Visibility:
         """`maker_uid` is the Namespace that has made the backup. It is empty if the manifest does not tell."""
         if maker_uid == self.namespace_uid:
             return False
+        if maker_uid in self.later_owners:
+            return True
         if not self.needs_grant:
             return any(each.hides(site, maker_uid, made_at) for each in self.successions)
         if maker_uid:
@@ -59,7 +63,7 @@ class Visibility:
         grant = f"`cinderbank grant -n {self.namespace}`"
         commands = f"`cinderbank restore --all-pvcs -n {self.namespace}` or {grant}" if self.needs_grant else grant
         return (
-            f"the backups of an earlier namespace of this name are hidden until an administrator grants them with"
+            f"the backups of another namespace of this name are hidden until an administrator grants them with"
             f" {commands}"
         )
 

@@ -193,7 +193,7 @@ class ClusterRestorePlanner:
             points = self._points[name] = [each for each in found.values() if is_of_namespace(each, name)]
             notes = []
             if visibility_of(bank):
-                notes.append(f"namespace {name}: the backups of an earlier owner of this name are not restored")
+                notes.append(f"namespace {name}: the backups of another owner of this name are not restored")
             if len(points) < len(found):
                 notes.append(f"namespace {name}: backups that name another namespace are ignored")
             if has_stale_listings(store):

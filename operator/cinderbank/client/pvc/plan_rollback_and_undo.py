@@ -38,6 +38,7 @@ from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import without_leader
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
+from cinderbank.time_format import format_time
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
 _MAX_SEARCHES = 16
@@ -57,6 +58,8 @@ class NamespaceState:
     """The PersistentVolume of each PVC."""
     taken: Collection[str] = ()
     """The PVCs that an incomplete set of the same request already has. A dry run into them would warn of that set."""
+    first_failed_at: datetime | None = None
+    """When the same request was first made, if this is a repeat after its failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +124,8 @@ def plan_replacement(cluster: Cluster, request: InPlaceRequest, propose: Propose
     if not begun and (done := state.history.unreported(request_id, state.volumes, datetime.now(UTC))):
         return _plan_for_earlier(EarlierRollback.COMPLETED, done.members)
     if begun is None or not begun.is_failing or request.dry_run:
-        proposal = propose(replace(state, taken=begun.claims if begun else ()))
+        first_failed_at = state.history.first_failed_at(request_id, datetime.now(UTC))
+        proposal = propose(replace(state, taken=begun.claims if begun else (), first_failed_at=first_failed_at))
         if isinstance(proposal, RestorePlan):
             return proposal
         if begun is None or request.dry_run or begun.agrees_with(proposal.specs):
@@ -169,6 +173,14 @@ def _plan_set(
 
 
 def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: NamespaceState) -> RollbackProposal:
+    notes = []
+    if state.first_failed_at and request.as_of is None:
+        # A later backup has the data that the user wants to discard. Damage that the failure has reported starts one.
+        request = replace(request, as_of=state.first_failed_at)
+        notes.append(
+            f"this rollback has failed before, so backups after its first attempt at {format_time(state.first_failed_at)}"
+            " are left out; --as-of selects another time"
+        )
     found = select_pvcs(backend.cluster, request, state.volumes)
     sources = requested_pvcs(request, backend.namespace) or {
         name: (old_namespace(request, backend.namespace), name) for name in found.names
@@ -187,7 +199,7 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: 
     newest = backend.with_lost(planner(dict.fromkeys(sources)))
     # The PVC of a scaled-down replica may be skipped for lack of a backup, but not for another problem.
     idle = [it for it in newest if it.label in found.idle and (not it.problem or it.problem.reason == "NoBackupFits")]
-    plans, notes = [each for each in newest if each not in idle], []
+    plans = [each for each in newest if each not in idle]
     if not any(each.problem for each in plans):
         plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
     # Also if some PVC has a problem: the advice may be to go on with --pvc, which knows no template.

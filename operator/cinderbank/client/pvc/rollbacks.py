@@ -37,6 +37,8 @@ from cinderbank.runs.state import TERMINAL_PHASES
 REPORTED_ANNOTATION = f"{GROUP}/reported"
 """On one member of a set: a command has shown its result."""
 MAX_UNREPORTED_AGE = timedelta(hours=1)
+MAX_REPEAT_DELAY = timedelta(days=1)
+"""For so long, the same request is a repeat of a failed one, and not a new decision."""
 
 
 def digest(*parts: object) -> str:
@@ -187,6 +189,22 @@ class RestoreHistory:
 
     def unfinished(self, order: str) -> RollbackRestores | None:
         return next((each for each in reversed(self.swaps) if each.order == order and not each.has_ended), None)
+
+    def first_failed_at(self, order: str, now: datetime) -> datetime | None:
+        """Return when the request with the digest `order` was first made, if it has only failed since."""
+        first_at = None
+        for rollback in reversed(self.swaps):
+            created_at = min(each.age[0] for each in rollback.members)
+            if now - created_at > MAX_REPEAT_DELAY:
+                break
+            if rollback.order != order:
+                continue
+            if not rollback.has_ended:
+                continue  # this is the repeat itself, which was interrupted
+            if not rollback.is_failing:
+                break
+            first_at = created_at
+        return first_at
 
     def unreported(self, order: str, volumes: Mapping[str, str], now: datetime) -> RollbackRestores | None:
         """Return a recently completed rollback with the request digest `order` that is still in force, and that no

@@ -60,7 +60,7 @@ from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.floor import stand_in_tags
 from cinderbank.policy.health import missed_servers_condition
 from cinderbank.policy.pod_groups import pod_group_tags
-from cinderbank.policy.rollbacks import Rollbacks
+from cinderbank.policy.rollbacks import Rollbacks, is_stopped_since_rollback
 from cinderbank.policy.schedule import (
     Concurrency,
     Run,
@@ -222,6 +222,8 @@ class PolicyReconciler:
         work = decide_due_work(state, rules, repeat_delay, selection, rollbacks)
         self._warn_of_root_disks(state, selection, work.decision)
         state, memory = self._begin_run(state, work.decision)
+        if is_stopped_since_rollback(rollbacks, selection.volumes, state.children):
+            state = replace(state, spec=state.spec.with_optional_hooks())
         is_starting = work.decision.began
         stagger_seconds = 0.0
         if memory.run is not None and _awaits_its_turn(state, memory.run):
