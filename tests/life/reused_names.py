@@ -376,3 +376,24 @@ def a_recreated_namespace_at_an_idle_site_does_not_spoil_the_runbook(site):
     site.fail_over(bank={"site": "site-c"})
     site.admin(f"{RUNBOOK} --site site-a")
     site.sync()
+
+
+def the_runbook_names_the_grant_for_a_lost_site_that_kept_the_earlier_owner(site):
+    site.fail_over()
+    site.admin(f"{RUNBOOK} --site site-a")
+    site.sync()
+    site.volume("team", "data").content = "orders of B"
+    site.back_up_all()
+    site.fail_over(bank={"site": "site-a"})
+    site.add_namespace("team")
+    site.run(MINUTE)
+    site.reuse()
+    site.back_up_new_team()
+    site.fail_over(bank={"site": "site-c"})
+    text = site.admin(f"{RUNBOOK} --site site-b", 1).text
+    assert "cinderbank grant -n team" in text and "omit --site" not in text
+    site.add_namespace("team")
+    site.run(MINUTE)
+    site.admin("grant -n team --yes")
+    site.admin(f"{RUNBOOK} --site site-b")
+    site.sync({("team", "data"): "orders of B"})

@@ -18,6 +18,7 @@ SLOW = [
     "a_standby*",
     "*last_owner",
     "*without_backups",
+    "*_the_earlier_owner",
     "a_grant*",
 ]
 

@@ -431,11 +431,12 @@ def check_removal(keys: Keyring, kek_ids: Collection[str]) -> None:
         return
     absent = listing.kek_ids - listing.retired - {kek.id for kek in keys.keks} - set(kek_ids)
     if absent:
+        alternative = f", or remove them too: `cinderbank bank key remove {' '.join([*kek_ids, *sorted(absent)])}`"
+        has_other_key = any(kek.id not in kek_ids for kek in keys.keks)
         raise InvalidSpec(
             f"key(s) {format_kek_ids(kek_ids)} were not removed from the bank at {keys.store.where()}: its key(s)"
             f" {format_kek_ids(absent)} are not configured, and would open no later backup. Add each to keyFiles or to"
-            " the bank's Secret while you run this command, or remove them too: `cinderbank bank key remove"
-            f" {' '.join([*kek_ids, *sorted(absent)])}`",
+            f" the bank's Secret while you run this command{alternative if has_other_key else ''}",
             reason="BankKeyInUse",
         )
 

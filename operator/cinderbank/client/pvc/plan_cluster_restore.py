@@ -186,7 +186,7 @@ class ClusterRestorePlanner:
             if find_header(bank.store) is None:
                 return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
             bank.open()
-            bank = self._grants.visible_part(name, bank)
+            bank = self._grants.visible_part(name, bank, self._request.site)
             found = {each.key: each for each in history_in_bank(bank, None)}
             if self._request.as_of:
                 found |= {each.key: each for each in history_in_bank(bank, self._request.as_of)}

@@ -7,16 +7,16 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import EPOCH, AnyKind
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.listing import list_backup_keys
+from cinderbank.bank.catalog.listing import BackupFilter, list_backup_keys
 from cinderbank.bank.successions import find_visibility, list_successions
 from cinderbank.bank.visible_bank import VisibleBank
 from cinderbank.client import grants
 from cinderbank.client.cluster import Cluster
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.namespace_grants import NamespaceGrants
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path
-from cinderbank.ports.visibility import NOT_GRANTED, Tenure
+from cinderbank.ports.visibility import NOT_GRANTED, Tenure, Visibility
 
 
 class RecoveryGrants:
@@ -33,8 +33,9 @@ class RecoveryGrants:
         """The `Grant.kept` of each namespace that has hidden backups."""
         self._granted: set[str] = set()
 
-    def visible_part(self, name: str, bank: StoredBank) -> StoredBank:
-        """Return what the namespace will see of its bank. It is a `VisibleBank` only if a backup is hidden."""
+    def visible_part(self, name: str, bank: StoredBank, site: str | None) -> StoredBank:
+        """Return what the namespace will see of its bank. It is a `VisibleBank` only if a backup is hidden. `site` is
+        the one whose backups are wanted."""
         stored = list_successions(bank)
         if not stored and name not in self._first_owners:
             return bank
@@ -48,6 +49,9 @@ class RecoveryGrants:
             if namespace is None and name in self._first_owners:
                 return bank  # this cluster had that owner, which is gone too, and has left nothing
             raise _only_hidden_error(name)
+        if site and _has_backups_of(bank, site) and not _has_backups_of(visible, site):
+            # The lost site went on with the earlier owner, and only a person knows whether the new one is the same team.
+            raise _other_owner_error(name, site, visibility)
         self._kept[name] = {each.namespace_uid for each in visibility.successions}
         return visible
 
@@ -76,6 +80,20 @@ class RecoveryGrants:
             grants.wait_until_granted(cluster, bank, self._kept.get(cluster.namespace, ()))
         elif visibility.hides_backups:
             raise _not_granted_error(cluster.namespace)
+
+
+def _has_backups_of(bank: StoredBank, site: str) -> bool:
+    return any(list_backup_keys(bank.store, BackupFilter(site)))
+
+
+def _other_owner_error(name: str, site: str, visibility: Visibility) -> InvalidSpec:
+    return InvalidSpec(
+        f"its backups of {site} are hidden, because it was created again at"
+        f" {format_names([each.site for each in visibility.successions])} since. To restore them, create the namespace,"
+        f" run `cinderbank grant -n {name}`, and repeat this command; its team then sees the backups of all sites."
+        f" Otherwise add --exclude-namespace {name}",
+        reason=NOT_GRANTED,
+    )
 
 
 def _not_granted_error(name: str) -> InvalidSpec:
