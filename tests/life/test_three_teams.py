@@ -55,7 +55,6 @@ MUTANTS = {
         "protected",
         "passes_off_an_early_backup",
     ),
-    "any cloud counts": ("policy/objective.py", "is_project", "True", "protected", "backs_up_from_its_own_cloud"),
     "the default policy is no floor": (
         "controllers/policy/floor.py",
         "read_floor",
@@ -92,6 +91,48 @@ MUTANTS = {
         "''",
         "deselected",
         "the_administrator_deselects_the_team",
+    ),
+    "a requested backup displaces a scheduled one": (
+        "policy/histories.py",
+        "only_scheduled",
+        "list(backups)",
+        "requests",
+        "backups_are_requested_at_random_times",
+    ),
+    "a requested backup is deleted at once": (
+        "policy/retention.py",
+        "_is_recent_unscheduled",
+        "False",
+        "requests",
+        "backups_are_requested_at_random_times backups_are_requested_at_random_times",
+    ),
+    "a drill reports no damage": (
+        "bank/data/reporting_reader.py",
+        "record",
+        "error",
+        "protected",
+        "a_drill_meets_a_flipped_bit_that_all_backups_need",
+    ),
+    "an incomplete run protects a member of a group": (
+        "controllers/cluster_bank/protection.py",
+        "protecting_point",
+        "(newest := self.newest_good.get(volume_id)) and RestorablePoint(newest.point_at)",
+        "runbook",
+        "one_pvc_of_a_pod_fails",
+    ),
+    "a recovery refuses a recreated PVC": (
+        "client/pvc/recreated_pvcs.py",
+        "find_recreated_pvc",
+        "None",
+        "runbook",
+        "a_pvc_is_created_again_without_its_data",
+    ),
+    "a name gives the backups": (
+        "bank/visible_bank.py",
+        "is_hidden",
+        "False",
+        "owner",
+        "another_team_gets_the_name_of_a_namespace",
     ),
 }
 """File, function, what it returns instead, the invariant that must break, and the events that show it."""

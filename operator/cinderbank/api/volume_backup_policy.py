@@ -7,11 +7,12 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import Field, ValidationError, create_model
+from pydantic import Field, PrivateAttr, ValidationError, create_model
 
 from cinderbank.api.unsupported_fields import PolicyVerify, VerifyStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
+from cinderbank.backup.sets import OnError
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
     AGE_COLUMN,
@@ -601,10 +602,27 @@ class VolumeBackupPolicySpec(ApiModel):
     Allow creates another backup, and Replace also cancels the previous one. Both skip a volume with 10 running backups.
     The field has no effect with group."""
 
+    _group_members: VolumeSelector | None = PrivateAttr(None)
+
     @property
     def volumes(self) -> VolumeSelector:
         """The selector; for a group it matches nothing until the members are known."""
-        return self.selector or VolumeSelector()
+        return self.selector or self._group_members or VolumeSelector()
+
+    def with_group_members(self, volume_ids: tuple[str, ...]) -> VolumeBackupPolicySpec:
+        """Return a copy whose `volumes` are these. Its fields stay as the user wrote them, so it is still valid."""
+        copy = self.model_copy()
+        copy._group_members = VolumeSelector.model_construct(volume_ids=volume_ids)
+        return copy
+
+    def with_optional_hooks(self) -> VolumeBackupPolicySpec:
+        """Return a copy whose hooks all have onError: Continue."""
+        backup = self.template.spec
+        if not backup.hooks:
+            return self
+        hooks = tuple(each.model_copy(update={"on_error": OnError.CONTINUE}) for each in backup.hooks)
+        template = self.template.model_copy(update={"spec": backup.model_copy(update={"hooks": hooks})})
+        return self.model_copy(update={"template": template})
 
     @property
     def is_one_unit(self) -> bool:

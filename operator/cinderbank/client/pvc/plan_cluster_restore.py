@@ -186,14 +186,14 @@ class ClusterRestorePlanner:
             if find_header(bank.store) is None:
                 return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
             bank.open()
-            bank = self._grants.visible_part(name, bank)
+            bank = self._grants.visible_part(name, bank, self._request.site)
             found = {each.key: each for each in history_in_bank(bank, None)}
             if self._request.as_of:
                 found |= {each.key: each for each in history_in_bank(bank, self._request.as_of)}
             points = self._points[name] = [each for each in found.values() if is_of_namespace(each, name)]
             notes = []
             if visibility_of(bank):
-                notes.append(f"namespace {name}: the backups of an earlier owner of this name are not restored")
+                notes.append(f"namespace {name}: the backups of another owner of this name are not restored")
             if len(points) < len(found):
                 notes.append(f"namespace {name}: backups that name another namespace are ignored")
             if store.has_stale_listings():
