@@ -186,6 +186,8 @@ def rebuild_with_empty_volumes(life):
     life.promises.seen["empty"] += 1
     _swap(life, runs[0], *BY_LABEL, "--replace", _just_after(runs[0]))
     team.way_back = None
+    life.site.run(30 * MINUTE, may_doze=True)
+    life.check("the run after the rollback lets the backups of the lost volumes expire")
     life.day(acts=0)
     return True
 

@@ -144,6 +144,7 @@ def the_runbook_refuses_to_mix_a_pod_and_restores_the_rest(site):
     for day in ("second", "third", "fourth"):
         _back_up(site, day, failing="wal")
     _lose_the_pvcs(site)
+    site.clock.advance(3 * HOUR)  # the last complete run misses the objective
     said = _runs(site, *RUNBOOK, code=1).text
     assert "--mixed-runs" in said and "may begin" not in said, said
     site.add_pvc("team", "files")

@@ -9,6 +9,7 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.policy.volume_selection import child_labels, child_name
+from cinderbank.ports.jobs import BackupTransfer
 from tests.life.clock import HOUR, MINUTE
 from tests.life.control_plane import CLASSES
 from tests.life.isolation_cases import DATABASE, HOOK, OWN_BANK, OWN_CLOUD
@@ -317,8 +318,14 @@ def a_lost_pvc_is_a_problem_and_an_unbound_one_is_not(site):
     assert site.operator._collect_gauges()["cluster_bank_lost_pvcs"] == {"cluster": 1}
 
 
+def _fail_all_backups(site):
+    failure = JobFailed("DataCorrupt", "broken", retryable=False)
+    site.jobs["transfer"].failure_of = lambda request: failure if isinstance(request, BackupTransfer) else None
+
+
 def a_recreated_pvc_is_told_from_a_restored_one(site):
     old = site.plane.volume_of("log")
+    _fail_all_backups(site)  # also those of the run after the rollback
     assert site.command("rollback", "--pvc", "log", "-n", "team", "--yes").code == 0
     site.kube.remove(pvc_path("team", "data"))
     site.run(20)

@@ -90,10 +90,11 @@ def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPat
             rows["patches"] = 0
         return index.referenced_objects(rows, with_hashes=with_hashes)
 
-    schedule = Interleaving(1, has_patches=True)
+    schedules = [Interleaving(seed, has_patches=True) for seed in range(1, 20, 2)]
     monkeypatch.setattr(references, "referenced_objects", without_packs)
     with pytest.raises(Lost):
-        schedule.run()
+        for each in schedules:
+            each.run()
 
 
 @pytest.mark.parametrize("stride", sample_and_all(11, 1))

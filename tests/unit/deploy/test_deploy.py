@@ -123,7 +123,7 @@ def test_every_role_is_the_operator_s_or_the_users_() -> None:
 def test_persistent_volumes_are_only_had_by_name() -> None:
     assert rights(PERSISTENT_VOLUMES) == {
         *(("persistentvolumes", verb) for verb in ("get", "create", "delete")),
-        *(("nodes", "list"), ("storageclasses", "get"), ("persistentvolumeclaims", "watch")),
+        *(("nodes", "list"), ("storageclasses", "get"), ("persistentvolumeclaims", "watch"), ("pods", "list")),
     }
     assert not any("persistentvolumes" in rule["resources"] for rule in OPERATOR_RULES)
 

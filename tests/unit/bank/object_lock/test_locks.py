@@ -219,7 +219,7 @@ def test_the_setting_can_be_changed(locks, has_own_etags):
 
 
 def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
-    site = new_site()
+    site = new_site(read_back_period=None)  # the read-back would find it first
     [first] = site.nights(1)
     victim = layout.chunk(SITE, first, 1, 0)
     site.store.put(victim, b"?" * len(site.store.objects[victim]))
