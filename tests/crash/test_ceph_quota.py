@@ -23,6 +23,7 @@ def project(tmp_path):
     made = Project()
     clients = made.clients
     clients.auth_url = clients.cinder.url = URL
+    clients.authorities = None
     clients.connection, clients.secret = (
         SimpleNamespace(session=SimpleNamespace(verify=True)),
         SimpleNamespace(data={}, namespace="team"),

@@ -85,7 +85,7 @@ def parent_spec(cluster: Cluster, arguments: InitOptions, name: str, bank: Raw, 
         "policy": DEFAULT_POLICY,
     }
     before, labels = old["spec"] if old else defaults, arguments.namespace_selector
-    given = {
+    given: Raw = {
         "bank": bank if old else deep_merge(DEFAULT_BANK, bank),
         "cloudCredentialsRef": arguments.credentials,
         "namespaceSelector": labels and {"matchLabels": labels},

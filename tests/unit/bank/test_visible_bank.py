@@ -76,7 +76,7 @@ BOTH = {10: ("a", OLD), 20: ("b", AT_B), 110: ("a", NEW), 120: ("b", AT_B)}
             [110, 120],
         ),
         "an idle successor hides only its site": ({10: ("a", OLD), 20: ("b", AT_B)}, "c", RECOVERED, [20]),
-        "an owner that has moved keeps its past": (BOTH, "b", Tenure("team", AT_B, at(15)), [10, 20, 110, 120]),
+        "an owner that has moved sees only its own line": (BOTH, "b", Tenure("team", AT_B, at(15)), [10, 20, 120]),
     }
 )
 def test_what_a_namespace_sees(backups, site, tenure, visible):

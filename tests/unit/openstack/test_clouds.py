@@ -112,7 +112,7 @@ _BOMB = b"a: &a [x, x, x, x, x, x, x, x, x, x]\n" + b"".join(
         (b"clouds: {there: {}, elsewhere: {}}", "'here' is not in .*: elsewhere, there"),
         (b"clouds: {here: 1}", "it is not a mapping"),
         (b"clouds:\n  here: {password: top-secret\n  x: [", "not YAML: line 3"),
-        (b"\xff\xfe\x00", "not YAML"),
+        (b"\xff\xfe\x00", "clouds.yaml: its encoding is"),
         (b"clouds: " + b"[" * 5000, "nested more than"),
         (b"a: x\nclouds: *a", "line 2: replace it by its value, or quote"),
         (b"a: x\nclouds: &a {here: *a}", "line 2: replace it by its value, or quote"),

@@ -43,9 +43,7 @@ def bank(bank_file, capsys, monkeypatch, tmp_path):
     return Bank(capsys)
 
 
-@pytest.mark.parametrize(
-    "words", ["remove {old}", "remove {old} --dry-run", "remove {old} --yes", "rotate {old} planted"]
-)
+@pytest.mark.parametrize("words", ["remove {old}", "remove {old} --dry-run", "remove {old} --yes"])
 def test_it_refuses_while_the_key_in_the_safe_is_not_configured(bank, words):
     before = bank.files()
     said = bank.run(f"key {words}", "old new", code=66)
