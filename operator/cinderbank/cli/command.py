@@ -169,6 +169,7 @@ def parse(name: str, command: Command[Options], words: Sequence[str]) -> Options
     """Return the typed options of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
     parser = build_parser(f"cinderbank {name}", command.description, command.declared)
     _refuse_unquoted_time(parser, options_of(command), words)
+    _refuse_misread_dashes(parser, words)
     parsed = parser.parse_intermixed_args(words)
     values = vars(parsed)
     for option in options_of(command):
@@ -185,6 +186,18 @@ def parse_cluster_options(words: Sequence[str]) -> ClusterOptions:
 
 def _cluster_options_in(parsed: argparse.Namespace) -> ClusterOptions:
     return ClusterOptions(namespace=parsed.namespace, context=parsed.context, kubeconfig=parsed.kubeconfig)
+
+
+def _refuse_misread_dashes(parser: Parser, words: Sequence[str]) -> None:
+    """`parse_intermixed_args` would take a name after `--` for an option, such as --yes, and drop the value `--`."""
+    names = words[words.index("--") + 1 :] if "--" in words else ()
+    for name in names:
+        if name.startswith("-") and name != "-":
+            parser.error(f"the name {name!r} begins with a dash; write ./{name} for a file, and the ID for a volume")
+    for word in words:
+        option, _, value = word.partition("=")
+        if option.startswith("-") and value == "--":
+            parser.error(f"{option} cannot have the value '--'")
 
 
 def _refuse_unquoted_time(parser: Parser, declared: Sequence[Option], words: Sequence[str]) -> None:
@@ -266,6 +279,13 @@ def keeping_text(read: Callable[[str], object]) -> type[argparse.Action]:
             setattr(parsed, f"{self.dest}_text", text)
 
     return KeepText
+
+
+def not_empty(given: str) -> str:
+    """The type of an option whose absence has another meaning, so that an unset shell variable cannot select that."""
+    if not given:
+        raise argparse.ArgumentTypeError("the value is empty; give a name, or omit the option")
+    return given
 
 
 def parse_pair(given: str) -> tuple[str, str]:

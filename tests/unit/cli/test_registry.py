@@ -157,3 +157,19 @@ def test_a_mistyped_command_gets_one_line(words, line, capsys):
 def test_an_option_cannot_be_abbreviated(capsys):
     assert ended("backup", "db", "--dry") == 64
     assert "unrecognized arguments: --dry" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("bank delete --bank ./bank -- 01KAPZ5J3VQ6Z0C4M8T2R7W901 --yes", "the name '--yes' begins with a dash"),
+        ("backup --dry-run -- --all-volumes", "the name '--all-volumes' begins with a dash"),
+        ("bank prune --bank ./bank --keep-last 1 --imported-by=--", "--imported-by cannot have the value '--'"),
+        ("rollback --pvc data --to-pvc= --yes", "--to-pvc: the value is empty"),
+        ("restore --pvc data --to-pvc= --yes", "--to-pvc: the value is empty"),
+    ],
+)
+def test_a_word_that_would_change_the_meaning_of_a_command_is_refused(line, said, capsys):
+    with pytest.raises(SystemExit) as exited:
+        main(line.split())
+    assert exited.value.code == 64 and said in capsys.readouterr().err

@@ -30,8 +30,14 @@ class _UnfilteredStderr:
         self._stream.flush()
 
 
+class _ConsoleWithCursor(Console):
+    def show_cursor(self, show: bool = True) -> bool:
+        """Never hide it, because a command that is killed cannot show it again."""
+        return False
+
+
 def _open_console() -> Console:
-    return Console(file=cast(IO[str], _UnfilteredStderr()), force_terminal=True)
+    return _ConsoleWithCursor(file=cast(IO[str], _UnfilteredStderr()), force_terminal=True)
 
 
 class TerminalBar:

@@ -10,7 +10,7 @@ from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, Finish
 from cinderbank.cli.backends.select import RUN_OPTIONS, open_backend, request_of
 from cinderbank.cli.cluster import cluster_of, print_labeled
-from cinderbank.cli.command import CONFIRMATION, Option, list_option, options
+from cinderbank.cli.command import CONFIRMATION, Option, list_option, not_empty, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
@@ -98,7 +98,7 @@ PVC_OPTIONS = (
     ),
     Option("--all-volumes", action="store_true", help="restore every volume of one site in the bank's catalog"),
     *BACKUP_OPTIONS,
-    Option("--to-pvc", metavar="NAME", help="bind the new volume to this PVC"),
+    Option("--to-pvc", type=not_empty, metavar="NAME", help="bind the new volume to this PVC"),
     *VOLUME_OPTIONS,
     BUCKET_TIME,
     *PVC_OPTIONS,

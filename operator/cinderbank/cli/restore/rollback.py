@@ -11,7 +11,7 @@ from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of
-from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, options
+from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, not_empty, options
 from cinderbank.cli.restore.granting import grant_before_planning
 from cinderbank.cli.restore.in_place import run_plan
 from cinderbank.cli.restore.shared_options import (
@@ -98,7 +98,7 @@ class RollbackOptions(NewVolumeOptions):
     Option("--undo", action="store_true", help="undo a rollback: bind the PVCs to their retained volumes again"),
     *BACKUP_OPTIONS,
     Option("--mixed-runs", action="store_true", help="use the newest backup of each PVC, even from different runs"),
-    Option("--to-pvc", metavar="NAME", help="replace the volume of this PVC, from a backup of --pvc"),
+    Option("--to-pvc", type=not_empty, metavar="NAME", help="replace the volume of this PVC, from a backup of --pvc"),
     *VOLUME_OPTIONS,
     *MAPPING_OPTIONS,
     CONFIRMATION,

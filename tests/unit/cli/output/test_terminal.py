@@ -89,6 +89,7 @@ def test_a_bar_shows_a_name_as_text_and_is_erased(capsys, monkeypatch) -> None:
     said = capsys.readouterr().err
     assert "50%" in said and "[red]{db}?]0;title" in said
     assert said.endswith("\x1b[1A\x1b[2K")
+    assert "\x1b[?25l" not in said, "a killed command would leave the cursor hidden"
 
 
 @pytest.mark.parametrize(
