@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.catalog import from_cluster
+from cinderbank.client.catalog import from_bank
 from cinderbank.facts import BackupSelector, SelectedBackup, VolumeId
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
@@ -41,9 +41,9 @@ def _measure(bench: Bench, store: LargeBank) -> None:
 
     def everything(bank: StoredBank) -> None:
         numbers = {volume_id(number): number for number in range(store.volumes)}
-        for site, each in from_cluster.volumes_in_bank(bank, None):
+        for site, each in from_bank.volumes_in_bank(bank, None):
             find(bank, numbers[VolumeId(each)], BackupSelector(site=site, volume_id=VolumeId(each)))
-        from_cluster.history_in_bank(bank, None)
+        from_bank.history_in_bank(bank, None)
 
     def note(action: str, act: Callable[[], None], before: Callable[[], None] = lambda: None) -> None:
         counts, peak_mib, seconds = _in_a_child(store, before, act)

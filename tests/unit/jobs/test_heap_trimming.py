@@ -13,7 +13,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs glibc")
 
 PROGRAM = """
 import ctypes, json, sys
-from cinderbank.jobs import heap
+from cinderbank.jobs import heap_trimming as heap
 
 def note(name):
     found[name] = (heap.resident_bytes() - idle_bytes) >> 20

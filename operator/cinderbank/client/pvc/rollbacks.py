@@ -202,8 +202,8 @@ class RestoreHistory:
                 continue
             if not rollback.has_ended:
                 continue  # this is the repeat itself, which was interrupted
-            if not rollback.is_failing:
-                break
+            if not any(each.view.status.phase == "Failed" for each in rollback.members):
+                break  # it was completed or canceled, so what follows is a new decision
             first_at = created_at
         return first_at
 

@@ -32,7 +32,7 @@ def at(place, volume, contents, marks=(), name="db", tags=TAGS):
 
 
 def server_in(store, **wanted):
-    members = servers.members_in_bank(bank_on(store, now=lambda: LATER))
+    members = servers.members_of(from_bank.sample_bank(bank_on(store, now=lambda: LATER), 100, None)[0])
     return servers.choose_server_set(members, "db", BackupSelector(**wanted))[0].members[0].backup_id
 
 

@@ -17,7 +17,7 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.stored_catalog import StoredCatalog
-from cinderbank.client.catalog import from_cluster
+from cinderbank.client.catalog import from_bank
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, BackupSelector, PointKey, SelectedBackup, SelectionFailure
 from cinderbank.ports.bank import CatalogFilter
@@ -211,8 +211,8 @@ def test_a_bank_beyond_the_limits_is_still_searched_by_volume_id(world: World, m
 
 
 def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
-    assert from_cluster.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
-    history = [each.key for each in from_cluster.history_in_bank(world.bank, NOW + 4.5 * RUN)]
+    assert from_bank.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
+    history = [each.key for each in from_bank.history_in_bank(world.bank, NOW + 4.5 * RUN)]
     assert sorted(history) == [world.store.key(each) for each in (*range(50), *range(150, 250))]
     newest = StoredCatalog(world.bank).newest(CatalogFilter(1), frozenset(), world.store.now)
     assert {own[0] for own in newest.of_volumes} == set(map(world.store.newest, range(50)))

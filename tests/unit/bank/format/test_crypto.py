@@ -182,11 +182,11 @@ def test_keys_do_not_show_themselves() -> None:
 
 def test_what_is_a_key_and_what_is_none() -> None:
     secret = os.urandom(32)
-    for content in (secret, base64.b64encode(secret), base64.b64encode(secret) + b"\n"):
+    for content in (secret, base64.b64encode(secret), base64.b64encode(secret) + b"\n", secret.hex().encode()):
         assert parse_kek(content, "f").secret == secret
     assert parse_kek(encode_kek(KEK), "f") == KEK
     for content in (
-        b"", b"short", secret + b"\n", secret.hex().encode(), bytes(32), b"a" * 32,
+        b"", b"short", secret + b"\n", secret.hex().encode()[1:], bytes(32), b"a" * 32,
         b"correct horse battery staple 123", b"*" * 44, os.urandom(33),
     ):  # fmt: skip
         with pytest.raises(InvalidSpec) as raised:

@@ -344,7 +344,7 @@ def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, wind
 
 
 def test_a_plan_is_bounded_and_the_rest_goes_in_the_next_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.Planner.__init__.__defaults__", (2,))
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.SweepPlanner.__init__.__defaults__", (2,))
     store = deleted_backup()
     report = run(store)
     assert not report.complete

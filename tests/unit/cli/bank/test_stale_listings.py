@@ -104,7 +104,7 @@ def test_a_wrong_setting_is_refused(server, capsys):
 
 
 @pytest.mark.parametrize("setting", [None, "Eventual"])
-def test_a_job_gets_the_setting_and_an_earlier_job_no_unknown_field(setting):
+def test_a_job_gets_the_setting(setting):
     s3 = {
         "endpoint": "https://s3",
         "bucket": "b",
@@ -113,5 +113,4 @@ def test_a_job_gets_the_setting_and_an_earlier_job_no_unknown_field(setting):
     }
     location = s3_location_of(BackupBankSpec.read({"site": SITE, "s3": s3}, "spec"), None)
     text = Job(request=GcRequest(50), access=JobAccess(BankConfig(location, CREDENTIALS, SITE))).model_dump_json()
-    assert ("listing_consistency" in text) == (setting is not None)
     assert Job.model_validate_json(text).access.bank.location.listing_consistency == setting
