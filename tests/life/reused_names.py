@@ -324,6 +324,17 @@ def all_namespaces_grants_only_those_that_it_creates(site):
     site.sync({key: content for key, content in DATA.items() if key[0] == "team"})
 
 
+def all_namespaces_learns_of_a_new_owner_from_the_operator_too(site):
+    """The bank has no marker, and the administrator may not read the records."""
+    site.serve_bucket()
+    site.reuse()
+    store = site.stores["backups"]
+    store.delete_many([key for key in store.objects if "/successors/" in key])
+    site.answers[RECORDS] = 403, {"kind": "Status", "reason": "Forbidden", "message": "no role allows it"}
+    assert "cinderbank restore --all-pvcs -n team`, which grants" in site.admin(RUNBOOK, 1).text
+    assert not site.visible()
+
+
 def all_namespaces_brings_back_only_the_last_owner(site):
     site.serve_bucket()
     site.reuse()
