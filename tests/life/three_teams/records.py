@@ -97,8 +97,11 @@ class Records:
 
     def committed(self, bucket):
         """Returns all backups that the bucket has ever had."""
-        matches = filter(None, map(COMMIT_RECORD.fullmatch, self.buckets[bucket].written_at))
-        return [Backup(bucket, **each.groupdict()) for each in matches]
+        keys = self.buckets[bucket].written_at
+        # Garbage collection also writes a commit record, a void one, for a session that never got a manifest.
+        with_manifest = {key.split("/")[-2] for key in keys if key.endswith("/manifest")}
+        matches = filter(None, map(COMMIT_RECORD.fullmatch, keys))
+        return [Backup(bucket, **each.groupdict()) for each in matches if each["id"] in with_manifest]
 
     def deleted_at(self, backup):
         """Returns None if it has never had a tombstone."""
