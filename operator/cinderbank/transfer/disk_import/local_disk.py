@@ -35,6 +35,7 @@ STDIN = "-"
 READ_BYTES = DEFAULT_CHUNK_BYTES
 """Reads are aligned to this, so that a chunk is not copied."""
 _BLKSSZGET = 0x1268
+_SIGNAL_CHECK_SECONDS = 0.25
 
 
 class LocalDisk(NamedTuple):
@@ -134,15 +135,21 @@ class _InputFile:
         buffer, filled = memoryview(bytearray(length)), 0
         with self._add_name_to_errors():
             while filled < length:
+                self._wait_for_input()
                 try:
                     count = os.readv(self.descriptor, [buffer[filled:]])
                 except BlockingIOError:  # another process has made the shared pipe non-blocking
-                    select.select([self.descriptor], [], [])
                     continue
                 if not count:
                     break
                 filled += count
         return buffer[:filled]
+
+    def _wait_for_input(self) -> None:
+        """Wait in short turns. Python runs a signal's handler only between system calls, and a signal that came just
+        before a call, or to another thread, does not end it. So a read of a silent pipe could miss Ctrl-C for ever."""
+        while not select.select([self.descriptor], [], [], _SIGNAL_CHECK_SECONDS)[0]:
+            pass
 
     def data_ranges(self, size_bytes: int) -> Iterator[tuple[int, int]]:
         """Yield start and end of each range that is not a hole. Where holes cannot be found, all is data."""

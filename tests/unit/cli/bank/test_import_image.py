@@ -1,6 +1,7 @@
 """`cinderbank bank import` makes ordinary backups of files and streams, or leaves nothing behind."""
 
 import errno
+import fcntl
 import gzip
 import json
 import lzma
@@ -8,6 +9,7 @@ import os
 import shlex
 import signal
 import tarfile
+import termios
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -294,6 +296,24 @@ def test_an_interrupted_import_leaves_no_session(bank, number):
         halfway(reading, writing)
         assert leftovers()
         os.kill(command.pid, number)
+        assert command.wait() == 130
+    os.close(writing)
+    assert not leftovers()
+
+
+def test_a_signal_that_does_not_interrupt_the_read_ends_an_import(bank):
+    def leave_the_signal_to_another_thread():
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+        signal.alarm(30)
+
+    reading, writing = os.pipe()
+    with started(STREAM, stdin(reading), leave_the_signal_to_another_thread) as command:
+        halfway(reading, writing)
+        while any(fcntl.ioctl(writing, termios.FIONREAD, bytes(4))):
+            os.sched_yield()
+        assert leftovers()
+        os.kill(command.pid, signal.SIGTERM)
         assert command.wait() == 130
     os.close(writing)
     assert not leftovers()
