@@ -9,6 +9,7 @@ CinderbankError
 │  ├─ OverQuota          413 of Cinder or Glance: long back-off, shown to the user
 │  ├─ StoreFull          the bank's object store is full; reads and deletes still work
 │  ├─ AuthRefused        401, also with a new token
+│  │  └─ KubeAuthRefused the same from a Kubernetes API server
 │  └─ OutcomeUnknown     a create got no response, or a 5xx (except 501 and 503): it may have taken effect
 ├─ Permanent             a retry does not help: someone has to change something
 │  ├─ InvalidSpec        a wrong field of the custom resource, a Secret or a setting
@@ -75,6 +76,12 @@ class StoreFull(Retryable):
 
 class AuthRefused(Retryable):
     default_reason = "AuthenticationFailed"
+
+
+class KubeAuthRefused(AuthRefused):
+    """The request had no effect. It says nothing about the cloud, the bank, or the work that the operator is doing."""
+
+    default_reason = "KubernetesCredentialsRefused"
 
 
 class OutcomeUnknown(Retryable):

@@ -5,6 +5,11 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+from kubernetes.client import Configuration
+
+from cinderbank.kube.kubeconfig import KubeLogin
+from cinderbank.kube.session import KubeSession
+
 MERGES = {
     # KUBECONFIG: the context, the file that gives the server, and whether the files disagree
     "staging:production": ("staging", "staging", True),
@@ -36,3 +41,8 @@ def write_kubeconfigs(folder: Path, url: str) -> None:
     for file, content in files.items():
         (folder / file).write_text(json.dumps(content))
     (folder / "empty").touch()
+
+
+def session_with(url):
+    """Without credentials."""
+    return KubeSession(lambda: KubeLogin(Configuration(host=url)))

@@ -11,7 +11,6 @@ from datetime import UTC, datetime
 from typing import TypeVar
 
 import pytest
-from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.controllers.context.orphans import OrphanCleaner
@@ -27,6 +26,7 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
+from tests.fakes.kubeconfigs import session_with
 from tests.stage.namespace import Namespace, Object, Refused
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
 
@@ -248,8 +248,7 @@ def test_equal_events_are_one(api: KubeApi, namespace: Namespace) -> None:
 
 def test_no_answer_is_unavailable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:  # the kernel accepts, nobody answers
-        configuration = Configuration(host=f"http://127.0.0.1:{silent.getsockname()[1]}")
-        lost = KubeApi(ApiClient(configuration), 5, 0.2)
+        lost = KubeApi(session_with(f"http://127.0.0.1:{silent.getsockname()[1]}"), 5, 0.2)
         with pytest.raises(Unavailable):
             lost.get(object_path(KIND, "default", "one"))
 

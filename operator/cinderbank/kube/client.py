@@ -1,5 +1,5 @@
 """Sends requests to the Kubernetes API: dictionaries in and out, errors mapped in one place. The process shares one
-ApiClient, as one per call leaks its connection pool. There are no typed models: they cost more time and memory than the
+KubeSession, as one per call leaks its connection pool. There are no typed models: they cost more time and memory than the
 rest of a reconciliation."""
 
 from __future__ import annotations
@@ -16,8 +16,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 import urllib3
@@ -29,20 +30,23 @@ from pydantic_core import from_json
 from cinderbank.api.kinds import PLURALS
 from cinderbank.cache import TtlCache
 from cinderbank.errors import (
-    AuthRefused,
     BrokenInvariant,
     CinderbankError,
     Conflict,
     Forbidden,
     InvalidSpec,
+    KubeAuthRefused,
     SourceGone,
     Unavailable,
 )
-from cinderbank.kube.kubeconfig import Kubeconfig
+from cinderbank.kube.kubeconfig import Kubeconfig, KubeLogin
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, kind_path, namespace_path, object_path, secret_path
+from cinderbank.kube.session import KubeSession
 from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
+
+T = TypeVar("T")
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"
@@ -61,26 +65,24 @@ _NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 
 class KubeApi:
     """Reads and writes whole objects by path; thread-safe. Every method may raise Unavailable (no response, 408, 429,
-    5xx), AuthRefused (401), Forbidden (403)."""
+    5xx), KubeAuthRefused (401, also with renewed credentials), Forbidden (403)."""
 
     context: str | None = None
     """The kubeconfig context of a user's connection."""
     kubeconfig_warning = ""
     """A warning for the user if the kubeconfig files disagree about that context."""
 
-    def __init__(self, client: ApiClient, connect_timeout_seconds: float, read_timeout_seconds: float) -> None:
-        self._client = client
+    def __init__(self, session: KubeSession, connect_timeout_seconds: float, read_timeout_seconds: float) -> None:
+        self._session = session
         # the client has no timeout of its own: a lost response would block the thread forever
         self._timeout = (connect_timeout_seconds, read_timeout_seconds)
         self.before_write: Callable[[], None] = lambda: None
         """Called before each request. Reads count too: their responses lead to writes in the cloud and the bank."""
-        self.identity = ""
-        """Describes the credentials in use. It is appended to the error if the server rejects them."""
 
     @property
     def address(self) -> str:
         """Host and port of the API server."""
-        return str(urllib3.util.parse_url(self._client.configuration.host).netloc)
+        return str(urllib3.util.parse_url(self._session.client.configuration.host).netloc)
 
     def get(self, path: str) -> dict[str, Any] | None:
         try:
@@ -133,7 +135,7 @@ class KubeApi:
         subresource: that raises SourceGone."""
         query = [("fieldManager", field_manager), ("force", "true")]
         # The client would escape characters beyond U+FFFF as surrogates, but an apply is YAML, which forbids them.
-        client: Any = self._client
+        client: Any = self._session.client
         text = json.dumps(dict(body), ensure_ascii=False, default=client.sanitize_for_serialization)
         data = _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode(errors="replace")
         return self._request("PATCH", path, query=query, body=data, content_type=APPLY_PATCH)
@@ -160,26 +162,24 @@ class KubeApi:
         """Run a short command in a container of the Pod at the path `pod`, and return the start of its standard output.
         Raises Unavailable also if the command cannot start or does not exit with 0, and SourceGone."""
         query = urlencode([("container", container), ("stdout", "true"), *(("command", each) for each in command)])
-        _, url, headers, *_ = self._client.param_serialize("GET", f"{pod}/exec", auth_settings=["BearerToken"])
-        channels, deadline = {_STDOUT: b"", _STATUS: b""}, time.monotonic() + sum(self._timeout)
-        self.before_write()
+        channels = {_STDOUT: b"", _STATUS: b""}
         try:
-            with closing(self._open_websocket(f"ws{url.removeprefix('http')}?{query}", headers)) as connection:
+            with closing(self._send_as_user(partial(self._open_websocket, f"{pod}/exec", query))) as connection:
+                deadline = time.monotonic() + sum(self._timeout)
                 while not channels[_STATUS] and time.monotonic() < deadline and (data := connection.recv()):
                     if isinstance(data, bytes) and data[0] in channels:
                         channels[data[0]] = (channels[data[0]] + data[1:])[:EXEC_LIMIT_BYTES]
             status = json.loads(channels[_STATUS])
-        except websocket.WebSocketBadStatusException as error:
-            raise api_error(error.status_code, error.resp_body or b"", "GET", f"{pod}/exec") from error
         except (websocket.WebSocketException, OSError, ValueError) as error:
             raise Unavailable(f"Kubernetes API: GET {pod}/exec: no answer ({type(error).__name__})") from error
         if status.get("status") != "Success":
             raise Unavailable(f"{command[0]} failed in the container: {str(status.get('message'))[-300:]}")
         return channels[_STDOUT].decode(errors="replace")
 
-    def _open_websocket(self, url: str, headers: Mapping[str, str]) -> websocket.WebSocket:
+    def _open_websocket(self, path: str, query: str, client: ApiClient) -> websocket.WebSocket:
         """Open a WebSocket. The client's own `stream` has no connect timeout, and changes the shared ApiClient."""
-        settings = self._client.configuration
+        _, url, headers, *_ = client.param_serialize("GET", path, auth_settings=["BearerToken"])
+        settings = client.configuration
         tls = {
             "cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
             "ca_certs": settings.ssl_ca_cert,
@@ -191,15 +191,19 @@ class KubeApi:
         if settings.proxy:
             address, exempt = urlsplit(settings.proxy), settings.no_proxy.split(",") if settings.no_proxy else None
             proxy = {"http_proxy_host": address.hostname, "http_proxy_port": address.port, "http_no_proxy": exempt}
-        return websocket.create_connection(
-            url,
-            self._timeout[1],
-            header=dict(headers),
-            subprotocols=["v4.channel.k8s.io"],
-            sslopt={name: value for name, value in tls.items() if value is not None},
-            redirect_limit=0,
-            **proxy,
-        )
+        self.before_write()
+        try:
+            return websocket.create_connection(
+                f"ws{url.removeprefix('http')}?{query}",
+                self._timeout[1],
+                header=dict(headers),
+                subprotocols=["v4.channel.k8s.io"],
+                sslopt={name: value for name, value in tls.items() if value is not None},
+                redirect_limit=0,
+                **proxy,
+            )
+        except websocket.WebSocketBadStatusException as error:
+            raise api_error(error.status_code, error.resp_body or b"", "GET", path) from error
 
     def delete(self, path: str, uid: str, resource_version: str | None = None, **options: Any) -> None:
         """Request the deletion of the object with this uid; do nothing if there is no object at `path`. Raises
@@ -235,23 +239,36 @@ class KubeApi:
         headers = {"Accept": accept}
         if content_type is not None:
             headers["Content-Type"] = content_type
-        try:
-            request = self._client.param_serialize(
+
+        def send(client: ApiClient) -> urllib3.HTTPResponse:
+            request = client.param_serialize(
                 method, path, query_params=query or [], header_params=headers, body=body, auth_settings=["BearerToken"]
             )
             self.before_write()
-            response = self._client.call_api(*request, _request_timeout=timeout or self._timeout).response
+            response: urllib3.HTTPResponse = client.call_api(
+                *request, _request_timeout=timeout or self._timeout
+            ).response
             if response.status >= 400:
-                refusal = api_error(response.status, response.data, method, path)
-                if self.identity and (response.status == 401 or b"system:anonymous" in response.data):
-                    refusal.message += f" ({self.identity})"
-                raise refusal
-            yield response
+                raise api_error(response.status, response.data, method, path)
+            return response
+
+        try:
+            yield self._send_as_user(send)
         except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
             raise Unavailable(
                 f"Kubernetes API: {method} {path}: no answer ({_describe_failure(error)})",
                 reason="KubernetesUnavailable",
             ) from error
+
+    def _send_as_user(self, request: Callable[[ApiClient], T]) -> T:
+        """Send a request with the session's credentials, and name them if the server does not accept them."""
+        try:
+            return self._session.send(request)
+        except (KubeAuthRefused, Forbidden) as refusal:
+            is_unknown_user = isinstance(refusal, KubeAuthRefused) or "system:anonymous" in refusal.message
+            if is_unknown_user and self._session.identity:
+                refusal.message += f" ({self._session.identity})"
+            raise
 
 
 def _parse_json(data: bytes) -> Any:
@@ -297,34 +314,34 @@ def _describe_failure(error: Exception) -> str:
 
 def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_size: int) -> KubeApi:
     """Connect with the Pod's ServiceAccount (a rotated token is reloaded), else KUBECONFIG, or raise InvalidSpec."""
-    return _connect(*load_operator_configuration(), (connect_timeout_seconds, read_timeout_seconds), pool_size)
+    session = KubeSession(find_operator_login(), pool_size)
+    return KubeApi(session, connect_timeout_seconds, read_timeout_seconds)
 
 
-def _connect(configuration: Configuration, identity: str, timeouts: tuple[float, float], pool_size: int) -> KubeApi:
-    configuration.connection_pool_maxsize = pool_size
-    # the work queue retries; three retries of the client itself would hide an outage and block the thread
-    configuration.retries = urllib3.Retry(total=1, redirect=0)
-    api = KubeApi(ApiClient(configuration), *timeouts)
-    api.identity = identity
-    return api
-
-
-def load_operator_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str]:
-    """Return the operator's credentials, as `connect` finds them, and their description. Raises InvalidSpec."""
-    configuration = Configuration()
-    with suppress(kube_config.ConfigException):
-        kube_config.load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
-        return configuration, ""
+def find_operator_login(kubeconfig: str | None = None) -> Callable[[], KubeLogin]:
+    """Return the function that loads the operator's credentials, as `connect` finds them. Both raise InvalidSpec."""
+    with suppress(InvalidSpec):
+        _log_in_as_pod()
+        return _log_in_as_pod
     try:
         config = Kubeconfig(kubeconfig)
-        if config.warning:
-            logging.getLogger(__name__).warning("%s", config.warning)
-        return configuration, config.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(
             f"cannot connect to the Kubernetes API: this is not a Pod with a ServiceAccount token; {error.message}."
             " Set KUBECONFIG."
         ) from None
+    if config.warning:
+        logging.getLogger(__name__).warning("%s", config.warning)
+    return config.log_in
+
+
+def _log_in_as_pod() -> KubeLogin:
+    configuration = Configuration()
+    try:
+        kube_config.load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
+    except kube_config.ConfigException as error:
+        raise InvalidSpec(f"cannot use the ServiceAccount of the Pod: {error}") from None
+    return KubeLogin(configuration)
 
 
 def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
@@ -333,13 +350,12 @@ def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeAp
     paths, default = kubeconfig or os.environ.get("KUBECONFIG"), Path("~/.kube/config").expanduser()
     if not (paths or context or default.exists()) and is_in_pod():
         return connect(10, 60, pool_size=16), own_namespace()
-    configuration = Configuration()
     try:
         config = Kubeconfig(paths, context)
-        identity = config.configure(configuration)
+        session = KubeSession(config.log_in)
     except InvalidSpec as error:
         raise InvalidSpec(f"{error.message}; set KUBECONFIG, --kubeconfig or --context") from None
-    api = _connect(configuration, identity, (10, 60), pool_size=16)
+    api = KubeApi(session, 10, 60)
     api.context, api.kubeconfig_warning = config.context, config.warning
     return api, config.namespace
 
@@ -360,7 +376,7 @@ def own_namespace() -> str:
 
 _ERRORS: Mapping[int, type[CinderbankError]] = {
     **dict.fromkeys((400, 422), InvalidSpec),
-    401: AuthRefused,
+    401: KubeAuthRefused,
     403: Forbidden,
     **dict.fromkeys((404, 410), SourceGone),
     **dict.fromkeys((405, 406, 413, 415), BrokenInvariant),
@@ -426,7 +442,7 @@ class KubeSecrets:
             self._on_change(namespace, name)
 
     def find(self, namespace: str, name: str) -> KubeSecret | None:
-        """Return the Secret, or None. Raises InvalidSpec, Unavailable, AuthRefused, Forbidden (SecretNotReadable)."""
+        """Return the Secret, or None. Raises InvalidSpec, Unavailable, KubeAuthRefused, Forbidden (SecretNotReadable)."""
         if namespace == self._shared_namespace:
             return self._shared.get(name, lambda _: self._read(namespace, name))
         return self._read(namespace, name)

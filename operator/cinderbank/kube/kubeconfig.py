@@ -6,8 +6,9 @@ import binascii
 import os
 import ssl
 from collections.abc import Iterable
+from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubernetes.client import Configuration
 from kubernetes.config import kube_config
@@ -27,6 +28,16 @@ _AUTH_KEYS = (
     "client-certificate-data",
 )
 _library: Any = kube_config
+
+
+class KubeLogin(NamedTuple):
+    configuration: Configuration
+    """The server and the credentials."""
+    identity: str = ""
+    """Describes the credentials, for the error if the server rejects them."""
+    expires_at: datetime | None = None
+    has_credentials: bool = True
+    """False also if a credential plugin has failed. The library only logs that."""
 
 
 class Kubeconfig:
@@ -73,8 +84,9 @@ class Kubeconfig:
     def namespace(self) -> str:
         return str(self._context.get("namespace") or "default")
 
-    def configure(self, configuration: Configuration) -> str:
-        """Set the server and the credentials. Return their description, for the error if the server rejects them."""
+    def log_in(self) -> KubeLogin:
+        """Load the credentials. Each call runs the credential plugin, and reads the files of a token or certificate."""
+        configuration = Configuration()
         lists = {f"{kind}s": list(entries.values()) for kind, entries in self._entries.items()}
         try:
             name = self._entries["context"][self._name].value["name"]
@@ -92,12 +104,13 @@ class Kubeconfig:
             loader.token = token.strip()
             if not (loader.token.isascii() and loader.token.isprintable()):
                 raise self._error(f"the token of context {self._name!r} has a line break or a special character")
-            if "expiry" not in vars(loader):
-                # The library would set the whole configuration again before each request, and never get a new token.
-                configuration.api_key["BearerToken"] = loader.token
-                configuration.refresh_api_key_hook = None
+            configuration.api_key["BearerToken"] = loader.token
+        # KubeSession renews instead. The library would run the plugin before each request in a token's last 5 minutes.
+        configuration.refresh_api_key_hook = None
         self._check_certificates(configuration)
-        return f"context {self._name!r} of {self._paths} {self._describe_user(bool(token or configuration.cert_file))}"
+        has_credentials = bool(token or configuration.cert_file)
+        identity = f"context {self._name!r} of {self._paths} {self._describe_user(has_credentials)}"
+        return KubeLogin(configuration, identity, vars(loader).get("expiry"), has_credentials)
 
     def _cluster_for_library(self) -> Any:
         """Return the cluster's entry with an absolute CA path, attributed to the file of the user's entry. The library

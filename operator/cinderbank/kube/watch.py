@@ -16,7 +16,7 @@ from kopf._cogs.clients import watching
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
-from cinderbank.kube.client import load_operator_configuration
+from cinderbank.kube.client import find_operator_login
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.kubeconfig import library_default_paths
 from cinderbank.kube.objects import Key, Raw, key_of
@@ -178,7 +178,8 @@ def build_registry() -> kopf.OperatorRegistry:
     def login(settings: kopf.OperatorSettings, **_: Any) -> kopf.ConnectionInfo:
         """Return the credentials. kopf's own login would read the kubeconfig without the limits of user_yaml.py."""
         try:
-            config: Any = load_operator_configuration(library_default_paths())[0]
+            log_in = find_operator_login(library_default_paths())
+            config: Any = log_in().configuration
         except CinderbankError as error:
             raise kopf.LoginError(error.message) from None
         scheme, _space, token = (config.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")

@@ -321,7 +321,7 @@ def _describe_outage(error: Exception) -> dict[str, str]:
     if isinstance(error, SourceGone) and error.status_code == 404:
         return {"title": "The cinderbank CRDs are not installed.", "detail": NOT_INSTALLED}
     if isinstance(error, AuthRefused):
-        detail = "Log in to the cluster, then start `cinderbank ui` again."
+        detail = "Log in to the cluster. If that changes your kubeconfig, start `cinderbank ui` again."
         return {"title": "The API server rejected your credentials.", "detail": detail}
     detail = error.message if isinstance(error, CinderbankError) else type(error).__name__
     return {"title": "The API server cannot be read.", "detail": detail}

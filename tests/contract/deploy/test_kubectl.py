@@ -5,7 +5,6 @@ import subprocess
 from itertools import product
 
 import pytest
-from kubernetes.client import Configuration
 
 from cinderbank import kube_yaml
 from cinderbank.kube.kubeconfig import Kubeconfig
@@ -40,7 +39,7 @@ def kubectl(tmp_path, monkeypatch):
 @pytest.mark.parametrize("paths", MERGES)
 def test_files_are_merged_as_by_kubectl(kubectl, paths):
     theirs, ours = kubectl("config view --minify --raw", paths), Kubeconfig(paths)
-    ours.configure(configuration := Configuration())
+    configuration = ours.log_in().configuration
     assert ours.context == theirs["current-context"]
     assert ours.namespace == theirs["contexts"][0]["context"].get("namespace", "default")
     assert configuration.host == theirs["clusters"][0]["cluster"]["server"]

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 import yaml
-from kubernetes.client import Configuration
 
 from cinderbank import cli
 from cinderbank.bank.format.crypto import parse_kek
@@ -67,7 +66,7 @@ def test_the_files_of_a_kubeconfig_are_merged_and_keep_their_folders(bank_file):
     Path("far/users").write_text("users: [{name: u, user: {tokenFile: token}}]")
     Path("empty").touch()
     Path("kube").write_text(KUBECONFIG)
-    Kubeconfig("missing:empty:far/users:kube").configure(configuration := Configuration())
+    configuration = Kubeconfig("missing:empty:far/users:kube").log_in().configuration
     assert configuration.get_api_key_with_prefix("BearerToken") == "Bearer of-the-file"
 
 
@@ -100,7 +99,7 @@ def test_what_is_wrong_with_a_kubeconfig_is_named(bank_file, capsys, old, new, c
 )
 def test_the_credentials_of_a_kubeconfig_are_described(bank_file, old, new, identity):
     Path("kube").write_text(KUBECONFIG.replace(old, new))
-    assert identity in Kubeconfig("kube").configure(Configuration())
+    assert identity in Kubeconfig("kube").log_in().identity
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from kubernetes.client import Configuration
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.client import load_operator_configuration
+from cinderbank.kube.client import find_operator_login
 from cinderbank.kube.kubeconfig import Kubeconfig
 from tests.fakes.kubeconfigs import MERGES, write_kubeconfigs
 
@@ -34,7 +33,7 @@ def test_the_first_file_wins(paths, caplog):
     context, file, disagree = MERGES[paths]
     chosen = Kubeconfig(paths)
     assert (chosen.context, repr(context) in chosen.warning) == (context, disagree)
-    assert load_operator_configuration(paths)[0].host == f"{URL}/{file}"
+    assert find_operator_login(paths)().configuration.host == f"{URL}/{file}"
     assert caplog.messages == [chosen.warning] * disagree
 
 
@@ -52,7 +51,7 @@ def test_the_name_of_a_single_file_may_have_colons():
 def test_a_path_is_relative_to_the_file_that_has_it(kind, key):
     write_entry(kind, {"server": URL, key: "missing.pem"})
     with pytest.raises(InvalidSpec, match=r"/far/missing\.pem"):
-        Kubeconfig(f"far/{kind}:staging").configure(Configuration())
+        Kubeconfig(f"far/{kind}:staging").log_in()
 
 
 def test_a_refreshed_token_changes_only_its_user():
@@ -62,7 +61,7 @@ def test_a_refreshed_token_changes_only_its_user():
     write_entry("user", user)
     chosen, before = Kubeconfig("far/user:staging"), Path("staging").read_text()
     write_entry("user", user, **{"current-context": "n"})
-    chosen.configure(Configuration())
+    chosen.log_in()
     saved = Path("far/user").read_text()
     assert yaml.safe_load(saved)["users"][0]["user"]["auth-provider"]["config"]["access-token"] == "new"
     assert "current-context: 'n'" in saved and Path("staging").read_text() == before

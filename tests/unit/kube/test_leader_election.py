@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import pytest
-from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.leader_election import LEASE_SECONDS, POLL_SECONDS, RENEW_SECONDS, LeaderLease, may_hold
 from tests.fakes.kube import FakeKube, Object
+from tests.fakes.kubeconfigs import session_with
 from tests.sweeps import sampled
 
 T = TypeVar("T")
@@ -233,7 +233,7 @@ def test_an_operator_whose_time_is_over_sends_no_read_either() -> None:
     def end() -> None:
         raise SystemExit
 
-    api = KubeApi(ApiClient(Configuration(host="http://127.0.0.1:1")), 1, 1)
+    api = KubeApi(session_with("http://127.0.0.1:1"), 1, 1)
     api.before_write = end
     with pytest.raises(SystemExit):
         api.get("/api/v1/namespaces/shop/secrets/cloud")

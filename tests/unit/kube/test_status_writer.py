@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 import yaml
-from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.errors import SourceGone, Unavailable
@@ -19,6 +18,7 @@ from cinderbank.facts import TransferProgress
 from cinderbank.kube.client import KubeApi, api_error
 from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
 from cinderbank.runs.state import Memory, Phase, RunReport
+from tests.fakes.kubeconfigs import session_with
 
 
 def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -> None:
@@ -34,8 +34,7 @@ def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -
     body = {"status": {"name": "caf\u00e9 \U0001f680 \x00\x7f\x80 \x85 \x9f \u2028 \ufeff\ufffe\uffff"}}
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        client = ApiClient(Configuration(host=f"http://127.0.0.1:{server.server_port}"))
-        api = KubeApi(client, 20, 20)
+        api = KubeApi(session_with(f"http://127.0.0.1:{server.server_port}"), 20, 20)
         api.apply("/x", body, "cinderbank")
         api.apply("/x", {"status": {"name": "half of one: \ud83d"}}, "cinderbank")
         server.shutdown()
@@ -54,7 +53,7 @@ def test_an_object_with_deeply_nested_fields_is_read() -> None:
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        found = KubeApi(ApiClient(Configuration(host=f"http://127.0.0.1:{server.server_port}")), 20, 20).get("/x")
+        found = KubeApi(session_with(f"http://127.0.0.1:{server.server_port}"), 20, 20).get("/x")
         server.shutdown()
     assert found == json.loads(body)
 
