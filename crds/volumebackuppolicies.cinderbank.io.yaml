@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d36223333c2b441f
+    cinderbank.io/schema-hash: c555fa3a1cdc9676
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -244,8 +244,13 @@ spec:
                       rootDisks:
                         description: If true, the root disks of servers that boot from an image are backed
                           up too. Nova copies each into a temporary image, and some clouds suspend the
-                          guest for that. If false, they are left out. If unset, they are left out with
-                          a warning and status.rootDisksLeftOut.
+                          guest for that. If false, they are left out. If unset, they are left out, and
+                          the policy is not Ready while status.rootDisksLeftOut names a server.
+                        type: boolean
+                      skipEphemeralDisks:
+                        description: Nova cannot copy the ephemeral disks of a flavor. Unless this is
+                          true, the policy is not Ready while a selected server has one. Its other disks
+                          are backed up in either case.
                         type: boolean
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata

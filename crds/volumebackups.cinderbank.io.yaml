@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 70a17e408b2064d0
+    cinderbank.io/schema-hash: 6cc6fe5fa3da89a7
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -303,6 +303,13 @@ spec:
                         format: int64
                         maximum: 1099511627776
                         minimum: 0
+                      ephemeralGiB:
+                        description: Size of the ephemeral disks, which no backup contains. Unset if there
+                          are none, and before version 0.7.0.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
                   image:
                     description: Name, or else id, of the image that the server boots from, if its root
                       disk is not backed up. A root disk that is backed up is listed as the boot volume
@@ -342,12 +349,25 @@ spec:
                           description: Name of the network.
                           type: string
                           maxLength: 255
+                        networkID:
+                          description: ID of the network, whose name need not be unique. Unset before
+                            version 0.7.0, or if Neutron could not be read.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         macAddress:
                           description: MAC address.
                           type: string
                           maxLength: 45
                         addresses:
                           description: Fixed and floating IP addresses.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 45
+                          maxItems: 16
+                        fixedAddresses:
+                          description: Those of the addresses that are fixed. Unset before version 0.7.0.
                           type: array
                           items:
                             type: string
@@ -398,6 +418,57 @@ spec:
                   configDrive:
                     description: True if the server has a config drive.
                     type: boolean
+                  state:
+                    description: The status in Nova, such as ACTIVE, SHUTOFF or SHELVED_OFFLOADED. During
+                      a resize or a migration, a guest that does not run has the status to which it returns.
+                      Unset before version 0.7.0.
+                    type: string
+                    maxLength: 255
+                  serverGroups:
+                    description: The server groups that have the server. Unset before version 0.7.0, or
+                      if Nova did not list them.
+                    type: array
+                    items:
+                      description: A server group in Nova.
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: Name of the group.
+                          type: string
+                          maxLength: 255
+                        policy:
+                          description: Its policy, such as anti-affinity.
+                          type: string
+                          maxLength: 255
+                    maxItems: 16
+                  run:
+                    description: The run that selected the server. Unset before version 0.7.0, and if
+                      only a volume was selected.
+                    type: object
+                    required:
+                    - selection
+                    - id
+                    - serverCount
+                    properties:
+                      selection:
+                        description: A digest of the project, and of what selects and excludes its servers.
+                        type: string
+                        maxLength: 64
+                        pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                      id:
+                        description: The same in all sets of the run, including those that a policy repeats.
+                        type: string
+                        maxLength: 64
+                        pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                      serverCount:
+                        description: The number of servers that the run was to back up, including those
+                          that it had to skip.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
               backupName:
                 description: Name of the backup in the bank. It need not be unique. Defaults to metadata.name.
                 type: string

@@ -157,6 +157,8 @@ class ServerFacts:
     """Empty if the server is idle, and None if the cloud hides it."""
     disk_gib: int = field(default=0, compare=False)
     """The flavor's root disk, or 0 if it is unknown or follows the image."""
+    ephemeral_gib: int = field(default=0, compare=False)
+    """The flavor's ephemeral disks, which Nova cannot copy."""
     created_at: datetime | None = field(default=None, compare=False)
 
 

@@ -26,8 +26,12 @@ class ComputeApi:
         self.servers = {}
         self.flavors = ["small"]
         self.key_pairs = []
+        self.server_groups = []
+        """Each has a `name`, `policies` and `members`."""
         self.created = []
         """The accepted requests for servers."""
+        self.floating_ips = {}
+        """By the ID of their port."""
         self.broken = set()
         """The IDs of the servers for which Nova answers 500."""
         self.failing_builds = set()
@@ -101,6 +105,8 @@ class ComputeApi:
         match path:
             case ["flavors", *_]:
                 return Answer(body={"flavors": [{"id": f"id-{each}", "name": each} for each in self.flavors]})
+            case ["os-server-groups"]:
+                return Answer(body={"server_groups": self.server_groups})
             case ["os-keypairs", name] if unquote(name) in self.key_pairs:
                 return Answer(body={"keypair": {"name": unquote(name)}})
             case ["servers"] if request.method == "POST":
@@ -142,7 +148,10 @@ class ComputeApi:
         all_groups = []
         for port, (network, groups) in zip(self.ports_of(server["id"]), self.wiring(server["id"]), strict=True):
             mac = {"OS-EXT-IPS-MAC:mac_addr": port["mac_address"]}
-            addresses.setdefault(network, []).extend({"addr": each["ip_address"]} | mac for each in port["fixed_ips"])
+            listed = addresses.setdefault(network, [])
+            listed += [{"addr": each["ip_address"], "OS-EXT-IPS:type": "fixed"} | mac for each in port["fixed_ips"]]
+            if floating := self.floating_ips.get(port["id"]):
+                listed.append({"addr": floating, "OS-EXT-IPS:type": "floating"} | mac)
             all_groups += [{"name": each} for each in groups or ()]
         return {"addresses": addresses, "security_groups": all_groups} | server
 

@@ -49,6 +49,7 @@ def _status(site):
 def a_policy_names_the_root_disks_that_it_leaves_out(site):
     assert _status(site)["rootDisksLeftOut"] == {"count": 2, "servers": ["dns", "web"]}
     assert "NOT backed up: dns, web" in _status(site)["conditions"][0]["message"]
+    assert AnyKind(site.get(POLICY, "team", "all")).condition("Stalled").reason == "RootDisksLeftOut"
     assert "RootDisksLeftOut" in [each["reason"] for each in site.operator._context.events._queue.queue]
     site.edit(POLICY, "team", "all", selector={"exclude": {"servers": {"names": ["dns"]}}})
     site.run(10)
@@ -56,6 +57,20 @@ def a_policy_names_the_root_disks_that_it_leaves_out(site):
     site.edit(POLICY, "team", "all", selector={"servers": {"rootDisks": False}}, trigger="now")
     site.run(120)
     assert "root" not in str(_status(site)) and len(site.all("VolumeBackup")) == 1
+
+
+def a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
+    site.cloud.servers[site.web] = replace(site.cloud.servers[site.web], ephemeral_gib=100)
+    backups = _run(site)
+    assert set(_reasons(backups).values()) == {"Committed"}
+    ready = AnyKind(site.get(POLICY, "team", "all")).condition("Ready")
+    assert (ready.status, ready.reason) == ("False", "EphemeralDisksLeftOut") and "web" in ready.message
+    runs = [each.raw["spec"]["server"]["run"] for each in backups.values()]
+    assert runs == [runs[0]] * 3 and runs[0]["serverCount"] == 2
+    done = site.command("schedule", "--name", "all", "--skip-ephemeral-disks", "--yes")
+    assert done.code == 0 and "no more backups" not in done.text, done.text
+    site.run(10)
+    assert AnyKind(site.get(POLICY, "team", "all")).holds("Ready")
 
 
 def root_disks_are_backed_up_drilled_pruned_and_restored(site):
@@ -159,7 +174,7 @@ def a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
     site.run(70)
     for selector, reason in (
         ({"servers": {"names": ["w*"]}}, "ServersUnreachable"),
-        ({"exclude": {"servers": {"ids": [site.dns]}}}, "OnSchedule"),
+        ({"exclude": {"servers": {"ids": [site.dns]}}, "servers": {"rootDisks": False}}, "OnSchedule"),
         ({"exclude": None, "servers": {"names": None, "ids": [site.web]}}, "OnSchedule"),
     ):
         site.edit(POLICY, "team", "all", selector=selector)

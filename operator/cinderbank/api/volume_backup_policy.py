@@ -292,8 +292,11 @@ class ServerSelector(ServerPattern):
 
     root_disks: bool | None = None
     """If true, the root disks of servers that boot from an image are backed up too. Nova copies each into a temporary
-    image, and some clouds suspend the guest for that. If false, they are left out. If unset, they are left out with a
-    warning and status.rootDisksLeftOut."""
+    image, and some clouds suspend the guest for that. If false, they are left out. If unset, they are left out, and
+    the policy is not Ready while status.rootDisksLeftOut names a server."""
+    skip_ephemeral_disks: bool | None = None
+    """Nova cannot copy the ephemeral disks of a flavor. Unless this is true, the policy is not Ready while a selected
+    server has one. Its other disks are backed up in either case."""
 
 
 class VolumePattern(ApiModel):

@@ -20,6 +20,7 @@ MAX_SERVER_VOLUMES = 128
 MAX_SERVER_PORTS = 32
 MAX_LIST_ITEMS = 16
 MAX_SECURITY_ITEMS = 128
+_NOT_RUNNING = frozenset({"SHUTOFF", "PAUSED", "SUSPENDED", "SHELVED", "SHELVED_OFFLOADED", "SOFT_DELETED", "RESCUE"})
 
 
 def is_first_disk(device: str) -> bool:
@@ -49,6 +50,29 @@ class Flavor(ApiModel):
     """Number of virtual CPUs."""
     ram_mib: BoundedInt = 0
     """Memory in MiB."""
+    ephemeral_gib: BoundedInt | None = None
+    """Size of the ephemeral disks, which no backup contains. Unset if there are none, and before version 0.7.0."""
+
+
+class ServerGroup(ApiModel):
+    """A server group in Nova."""
+
+    name: Name
+    """Name of the group."""
+    policy: Name = ""
+    """Its policy, such as anti-affinity."""
+
+
+class ServerRun(ApiModel):
+    """The command or policy run that selected a server. If a later run of the same selection has a set of each of its
+    servers, and none of this one, the server was gone by then."""
+
+    selection: CloudID
+    """A digest of the project, and of what selects and excludes its servers."""
+    id: CloudID
+    """The same in all sets of the run, including those that a policy repeats."""
+    server_count: BoundedInt
+    """The number of servers that the run was to back up, including those that it had to skip."""
 
 
 class AddressPair(ApiModel):
@@ -80,10 +104,14 @@ class Port(ApiModel):
     """ID of the port in Neutron."""
     network: Name
     """Name of the network."""
+    network_id: CloudID | None = None
+    """ID of the network, whose name need not be unique. Unset before version 0.7.0, or if Neutron could not be read."""
     mac_address: Address = ""
     """MAC address."""
     addresses: Annotated[tuple[Address, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
     """Fixed and floating IP addresses."""
+    fixed_addresses: Annotated[tuple[Address, ...], Field(max_length=MAX_LIST_ITEMS)] | None = None
+    """Those of the addresses that are fixed. Unset before version 0.7.0."""
     security: PortSecurity | None = None
     """Unset before version 0.6.0, if Neutron could not be read, or if a RecoveryPoint has no space for it."""
 
@@ -127,6 +155,18 @@ class ServerDescription(ApiModel):
     """The network interfaces."""
     config_drive: bool | None = None
     """True if the server has a config drive."""
+    state: Name | None = None
+    """The status in Nova, such as ACTIVE, SHUTOFF or SHELVED_OFFLOADED. During a resize or a migration, a guest that
+    does not run has the status to which it returns. Unset before version 0.7.0."""
+    server_groups: Annotated[tuple[ServerGroup, ...], Field(max_length=MAX_LIST_ITEMS)] | None = None
+    """The server groups that have the server. Unset before version 0.7.0, or if Nova did not list them."""
+    run: ServerRun | None = None
+    """The run that selected the server. Unset before version 0.7.0, and if only a volume was selected."""
+
+    @property
+    def was_stopped(self) -> bool:
+        """True if the server is known not to have run its own system."""
+        return self.state in _NOT_RUNNING
 
     @property
     def size_bytes(self) -> int:
@@ -144,10 +184,15 @@ class ServerDescription(ApiModel):
     def within(self, max_bytes: int) -> Self | None:
         """Return the description, if necessary without the fields that a restore can do without. None if it is still
         too long."""
-        ports = tuple(each.model_copy(update={"security": None}) for each in self.ports)
-        shorter = self.model_copy(update={"ports": ports})
-        shortest = shorter.model_copy(update={"config_drive": None})
-        return next((each for each in (self, shorter, shortest) if each.size_bytes <= max_bytes), None)
+        without_addresses = self._without_port_fields("network_id", "fixed_addresses")
+        shorter = without_addresses._without_port_fields("security")
+        shortest = shorter.model_copy(update={"config_drive": None, "server_groups": None, "run": None})
+        candidates = (self, without_addresses, shorter, shortest)
+        return next((each for each in candidates if each.size_bytes <= max_bytes), None)
+
+    def _without_port_fields(self, *fields: str) -> Self:
+        ports = tuple(each.model_copy(update=dict.fromkeys(fields)) for each in self.ports)
+        return self.model_copy(update={"ports": ports})
 
     @property
     def needed_volume_ids(self) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.backends.select import RUN_OPTIONS, choose_backend, open_backend, request_of
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.option_types import Pairs
+from cinderbank.cli.option_types import Pairs, first_given
 from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
@@ -50,6 +50,8 @@ class BackupOptions(BackendOptions):
     selector: str | None
     server: list[str]
     root_disk: bool
+    no_root_disk: bool
+    skip_ephemeral_disks: bool
     all_volumes: bool
     exclude: list[str]
     tag: Pairs
@@ -60,6 +62,12 @@ class BackupOptions(BackendOptions):
     @property
     def has_names(self) -> bool:
         return bool(self.volumes or self.pvc or self.selector)
+
+    @property
+    def root_disk_choice(self) -> bool | None:
+        if self.no_root_disk:
+            return False
+        return self.root_disk or None
 
     @property
     def kubernetes_flags(self) -> dict[str, object]:
@@ -83,8 +91,13 @@ class BackupOptions(BackendOptions):
             raise InvalidSpec("specify --all-volumes or names, not both")
         if self.exclude and not (self.all_volumes or self.server):
             raise InvalidSpec("--exclude needs --all-volumes or --server")
-        if self.root_disk and not self.server:
-            raise InvalidSpec("--root-disk needs --server")
+        server_flags = {
+            "--root-disk": self.root_disk,
+            "--no-root-disk": self.no_root_disk,
+            "--skip-ephemeral-disks": self.skip_ephemeral_disks,
+        }
+        if (flag := first_given(server_flags)) and not self.server:
+            raise InvalidSpec(f"{flag} needs --server")
         return choose_backend(self)
 
 
@@ -98,10 +111,18 @@ class BackupOptions(BackendOptions):
         "back up all volumes of the Nova server with this name or ID together, or of each that matches a"
         " pattern such as 'web-*'",
     ),
+    [
+        Option(
+            "--root-disk",
+            action="store_true",
+            help="with --server: also back up a root disk that is not a volume; some clouds suspend the guest for that",
+        ),
+        Option("--no-root-disk", action="store_true", help="leave such a root disk out, instead of exiting with 1"),
+    ],
     Option(
-        "--root-disk",
+        "--skip-ephemeral-disks",
         action="store_true",
-        help="with --server: also back up a root disk that is not a volume; some clouds suspend the guest for that",
+        help="with --server: accept that ephemeral disks are not backed up, instead of exiting with 1",
     ),
     Option(
         "--all-volumes",
@@ -189,14 +210,15 @@ def _plan_project(backend: Backend, arguments: BackupOptions) -> _Sources:
         cloud,
         project.volumes,
         Exclusion(arguments.exclude),
-        root_disk=arguments.root_disk,
+        root_disk=arguments.root_disk_choice,
+        skips_ephemeral=arguments.skip_ephemeral_disks,
         needs_named=not backend.is_local,
     )
     if not (plan.backups or plan.singles or plan.errors or backend.has_interrupted_runs()):
         raise InvalidSpec(f"there is no volume and no server to back up in {project.whereabouts}")
     lookup = VolumeLookup(project, {each.id: each for each in plan.singles}, {})
     skipped = _report_skipped(plan.errors, "gets no set, so any volumes that it has are backed up singly")
-    return _Sources(lookup, plan.backups, skipped)
+    return _Sources(lookup, plan.backups, skipped | _report_omissions(plan.omissions))
 
 
 def _plan_servers(backend: Backend, arguments: BackupOptions) -> _Sources:
@@ -206,15 +228,17 @@ def _plan_servers(backend: Backend, arguments: BackupOptions) -> _Sources:
     plan = plan_servers(
         arguments.server,
         backend.cloud(),
-        root_disk=arguments.root_disk,
+        root_disk=arguments.root_disk_choice,
+        skips_ephemeral=arguments.skip_ephemeral_disks,
         needs_named=not backend.is_local,
         excluded=arguments.exclude,
     )
     is_cell_down = any(isinstance(each, Unavailable) for each in plan.errors.values())
     if not (plan.backups or is_cell_down or arguments.volumes or arguments.pvc or backend.has_interrupted_runs()):
-        raise next(iter(plan.errors.values()))
+        no_disk = InvalidSpec("these servers have no Cinder volume, so --no-root-disk leaves nothing to back up")
+        raise next(iter(plan.errors.values()), no_disk)
     skipped = _report_skipped(plan.errors, "is not backed up")
-    return _Sources(_look_up_sources(backend, arguments), plan.backups, skipped)
+    return _Sources(_look_up_sources(backend, arguments), plan.backups, skipped | _report_omissions(plan.omissions))
 
 
 def _report_skipped(errors: Mapping[str, CinderbankError], consequence: str) -> dict[str, ObjectProblem]:
@@ -228,6 +252,12 @@ def _report_skipped(errors: Mapping[str, CinderbankError], consequence: str) -> 
             action = "Correct the server or --server, and run the command again."
         problems[f"server/{name}"] = ObjectProblem(error.reason, error.message, "", action)
     return problems
+
+
+def _report_omissions(omissions: dict[str, ObjectProblem]) -> dict[str, ObjectProblem]:
+    for problem in omissions.values():
+        say(f"Warning: {problem.message}.")
+    return omissions
 
 
 def _look_up_sources(backend: Backend, arguments: BackupOptions) -> VolumeLookup:

@@ -68,6 +68,8 @@ class _Overview:
         help="for volumes: fail if a volume or root disk has no good backup this recent, such as 26h",
     ),
     list_option("--exclude", "for volumes: leave out the volumes, PVCs and servers with this ID, name or pattern"),
+    Option("--no-root-disk", action="store_true", help="with --max-age: accept root disks without a backup"),
+    Option("--skip-ephemeral-disks", action="store_true", help="with --max-age: accept servers with ephemeral disks"),
     Option("-l", "--selector", default="", metavar="LABELS", help="only objects with these labels, as in kubectl"),
     Option("-A", "--all-namespaces", action="store_true", help="list the objects of all namespaces"),
     Option(

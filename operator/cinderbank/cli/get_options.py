@@ -20,6 +20,8 @@ class GetOptions(BackendOptions, ShowOptions):
     problems: bool
     max_age: timedelta | None
     exclude: list[str]
+    no_root_disk: bool
+    skip_ephemeral_disks: bool
     selector: str
     all_namespaces: bool
 
@@ -45,6 +47,8 @@ class GetOptions(BackendOptions, ShowOptions):
         return True
 
     def checked(self) -> Self:
+        if (self.no_root_disk or self.skip_ephemeral_disks) and not self.max_age:
+            raise InvalidSpec("--no-root-disk and --skip-ephemeral-disks are for `get volumes --max-age`")
         if self.lists_volumes:
             if self.all_namespaces or self.selector:
                 raise InvalidSpec(

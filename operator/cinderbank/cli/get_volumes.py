@@ -33,7 +33,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.protection import HARMLESS_STATES, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
-from cinderbank.client.root_disks import is_root_disk, left_out_warning
+from cinderbank.client.root_disks import ephemeral_disk_problem, is_root_disk, left_out_warning
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import GIB, VolumeFacts, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP_POLICY, Raw
@@ -65,6 +65,8 @@ def get_volumes(names: set[str], arguments: GetOptions) -> int:
         listing = _read_listing(backend, exclusion, is_check=max_age is not None)
         rows = _select_rows(listing, names, exclusion)
         if max_age:
+            if arguments.no_root_disk:
+                rows = [row for row in rows if row["status"] != _ROOT_DISK]
             _require_existing(names, listing)
             return _check_ages(backend, listing, rows, max_age, arguments)
     for gap in listing.disks.gaps.values():
@@ -147,6 +149,11 @@ def _check_ages(
     for row in overdue:
         message = f"{_describe_disk(row)} {verdicts[row['volumeID']].why_overdue}"
         problems[f"volume/{row['volumeID']}"] = explain_reason("NoRecentBackup", message)
+    if not (arguments.skip_ephemeral_disks or arguments.all_names):
+        exclusion = Exclusion(arguments.exclude)
+        for server in listing.disks.servers:
+            if not exclusion.matches(server):
+                problems |= ephemeral_disk_problem(server)
     report = {"problems": [{"name": name, **asdict(problem)} for name, problem in problems.items()]}
     _print_rows(listing, overdue if arguments.problems else rows, arguments, report)
     sys.stdout.flush()

@@ -15,7 +15,8 @@ _NEW_VOLUMES = "--to-pvc --name --volume-type --availability-zone --size-gib --s
 
 COMMAND_GROUPS = {
     "backup": {
-        "What to back up": "--pvc --selector --server --root-disk --all-volumes --exclude",
+        "What to back up": "--pvc --selector --server --root-disk --no-root-disk --skip-ephemeral-disks"
+        " --all-volumes --exclude",
         "New backups": "--tag --description --full",
     },
     "restore": {
@@ -33,8 +34,8 @@ COMMAND_GROUPS = {
         "Names at this site": _MAPPINGS,
     },
     "schedule": {
-        "What to back up": "--selector --statefulset --server --root-disk --no-root-disk --property"
-        " --all-volumes --exclude",
+        "What to back up": "--selector --statefulset --server --root-disk --no-root-disk --skip-ephemeral-disks"
+        " --property --all-volumes --exclude",
         "Policy": "--name --daily-at --cron --time-zone --rpo --now",
         "Retention": _RETENTION,
     },

@@ -65,6 +65,7 @@ from cinderbank.time_format import format_time
 
 WIDTH = 15
 _ROOT_DISKS = "selector.servers.rootDisks"
+_DISK_CHOICES = ("rootDisks", "skipEphemeralDisks")
 OBJECT_NAME = text_arg(
     lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -"
 )
@@ -78,6 +79,7 @@ class ScheduleOptions(BackendOptions, RetentionOptions):
     server: list[str]
     root_disk: bool
     no_root_disk: bool
+    skip_ephemeral_disks: bool
     property: Pairs
     all_volumes: bool
     exclude: list[str]
@@ -109,8 +111,9 @@ class ScheduleOptions(BackendOptions, RetentionOptions):
             action="store_true",
             help="include the root disks of servers that boot from an image (default for a new policy)",
         ),
-        Option("--no-root-disk", action="store_true", help="leave those root disks out, without a warning"),
+        Option("--no-root-disk", action="store_true", help="leave those root disks out"),
     ],
+    Option("--skip-ephemeral-disks", action="store_true", help="accept that ephemeral disks are not backed up"),
     pair_option("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
     Option("--all-volumes", action="store_true", help="back up every volume of the project, including future ones"),
     list_option(
@@ -268,16 +271,21 @@ def _with_options(spec: Raw, arguments: ScheduleOptions) -> Raw:
     }
     changed = deep_merge(spec, {field: value for field, value in overrides.items() if value is not None})
     changed = with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
-    if not (arguments.root_disk or arguments.no_root_disk):
-        return changed
-    if not value_at(changed, "selector.servers"):
-        raise InvalidSpec("--root-disk and --no-root-disk are for a policy that selects servers; add --server")
-    return _with_root_disks(changed, choice=arguments.root_disk)
+    choices: Raw = {}
+    if arguments.root_disk or arguments.no_root_disk:
+        choices["rootDisks"] = arguments.root_disk
+    if arguments.skip_ephemeral_disks:
+        choices["skipEphemeralDisks"] = True
+    if choices and not value_at(changed, "selector.servers"):
+        raise InvalidSpec(
+            "--root-disk, --no-root-disk and --skip-ephemeral-disks are for a policy that selects servers; add --server"
+        )
+    return _with_disk_choices(changed, choices)
 
 
-def _with_root_disks(spec: Raw, *, choice: bool | None) -> Raw:
+def _with_disk_choices(spec: Raw, choices: Raw) -> Raw:
     has_servers = value_at(spec, "selector.servers")
-    return deep_merge(spec, {"selector": {"servers": {"rootDisks": choice}}}) if has_servers else spec
+    return deep_merge(spec, {"selector": {"servers": choices}}) if has_servers else spec
 
 
 def _cost_line(spec: Raw) -> tuple[str, object]:
@@ -295,12 +303,13 @@ def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: Schedul
     spec = _with_options(deep_merge(spec, {"rpo": default_rpo(spec)}), arguments)
     # A policy with hooks cannot have root disks.
     if arguments.server and value_at(spec, _ROOT_DISKS) is None and not value_at(spec, "template.spec.hooks"):
-        return _with_root_disks(spec, choice=True)
+        return _with_disk_choices(spec, {"rootDisks": True})
     return spec
 
 
 def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: ScheduleOptions) -> Raw:
-    before = _with_root_disks(old["spec"], choice=None)
+    choices = {field: value_at(old["spec"], f"selector.servers.{field}") for field in _DISK_CHOICES}
+    before = _with_disk_choices(old["spec"], dict.fromkeys(choices))
     exclusions = {field: before.get("selector", {}).get(field) for field in EXCLUSION_FIELDS}
     selected = {field: it for field, it in before.get("selector", {}).items() if it and field not in exclusions}
     if selector and selector != selected and not arguments.name:
@@ -308,7 +317,7 @@ def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: 
     spec = dict(before)
     if selector:
         spec["selector"] = deep_merge(selector, exclusions)
-    spec = _with_root_disks(spec, choice=value_at(old["spec"], _ROOT_DISKS))
+    spec = _with_disk_choices(spec, choices)
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
     if template["bankRef"] or arguments.credentials:
         # The cluster's credentials work only with its bank, so the two change together.

@@ -16,19 +16,21 @@ from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 
 from cinderbank.backup.root_disk import root_disk_of
-from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.backup.server_metadata import ServerDescription, ServerRun
 from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli.output.formats import say
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.exclusion import Exclusion
+from cinderbank.client.root_disks import ephemeral_disk_problem, root_disk_problem
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts, ServerList, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import root_disk_id
 from cinderbank.openstack.nova import OpenStackNova, unreachable_server_error
-from cinderbank.policy.volume_selection import protectable_ids, run_label
+from cinderbank.policy.volume_selection import protectable_ids, run_label, selection_digest
 
 _ALL_SERVERS = "*"
 
@@ -42,6 +44,8 @@ class ServerPlan:
     """Why servers are skipped, by name, ID or pattern."""
     singles: list[VolumeFacts] = field(default_factory=list)
     """With --all-volumes, the volumes to back up outside the sets."""
+    omissions: dict[str, ObjectProblem] = field(default_factory=dict)
+    """The root disks and ephemeral disks that are left out, although the user has not chosen that."""
 
     @contextmanager
     def skipping(self, *names: str, unless: bool) -> Iterator[None]:
@@ -52,7 +56,7 @@ class ServerPlan:
                 raise
             self.errors |= dict.fromkeys(names, error)
 
-    def add_set(self, servers: Sequence[ServerDescription]) -> list[ServerDescription]:
+    def add_set(self, servers: Sequence[ServerDescription], run: ServerRun) -> list[ServerDescription]:
         """Add a backup for each disk of these servers. It describes only the last server that has the disk, so return
         the servers that no backup describes. Raises InvalidSpec."""
         owners: dict[str, ServerDescription] = {}
@@ -60,31 +64,47 @@ class ServerPlan:
             owners |= dict.fromkeys(_disk_ids(server), server)
         if len(owners) > MAX_SET_MEMBERS:
             raise InvalidSpec(f"--server: these are {len(owners)} volumes, and a set has at most {MAX_SET_MEMBERS}")
-        set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
+        set_id = _new_id()
         for volume_id, server in owners.items():
             is_root = volume_id == root_disk_id(server.id)
             label = f"{server.name} root" if is_root else server.name
             self.backups[f"{label} {len(self.backups) + 1}"] = {
                 "source": {"rootDiskOf": server.id} if is_root else {"volumeID": volume_id},
-                "server": server.model_copy(update={"set_id": set_id}).dump(),
+                "server": server.model_copy(update={"set_id": set_id, "run": run}).dump(),
                 "set": {"name": set_id, "size": len(owners)},
             }
         return [each for each in servers if each not in owners.values()]
 
 
-def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
-    """Implement `Backend.server_backups`. Raises SourceGone, InvalidSpec, Nova errors."""
-    plan = plan_servers(names, cloud, root_disk=False, needs_named=True)
-    for error in plan.errors.values():
-        raise error
-    return plan.backups
+def _new_id() -> str:
+    return f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
+
+
+def _new_run(
+    plan: ServerPlan,
+    described: Sequence[ServerDescription],
+    project_id: str,
+    names: Sequence[str],
+    excluded: Sequence[str],
+) -> ServerRun:
+    """Describe this command. Each error counts as a server, so a run that has skipped any is never complete."""
+    with_disks = [each for each in described if _disk_ids(each)]
+    selection = selection_digest(project_id, sorted(set(names)), sorted(set(excluded)))
+    return ServerRun(selection=selection, id=_new_id(), server_count=len(with_disks) + len(plan.errors))
 
 
 def plan_servers(
-    names: Sequence[str], cloud: JobCloud, *, root_disk: bool, needs_named: bool, excluded: Sequence[str] = ()
+    names: Sequence[str],
+    cloud: JobCloud,
+    *,
+    root_disk: bool | None,
+    needs_named: bool,
+    excluded: Sequence[str] = (),
+    skips_ephemeral: bool = False,
 ) -> ServerPlan:
     """Plan the backups, and skip the servers that can have none. With `needs_named`, raise SourceGone or InvalidSpec
-    instead, unless a pattern has matched the server. Also raises if Nova does not list the servers."""
+    instead, unless a pattern has matched the server. Also raises if Nova does not list the servers. `root_disk` is
+    None if the user has not chosen."""
     plan = ServerPlan()
     described = []
     with open_connection(cloud) as connection:
@@ -95,13 +115,17 @@ def plan_servers(
         excluded_reachable = [each for each in excluded if each.lower() not in listed.unreachable_ids]
         for facts in _without(found, excluded_reachable):
             with plan.skipping(facts.id, unless=needs_named and facts.id in named):
-                described.append(_describe(nova, facts, root_disk=root_disk))
-    for group in _group_servers(described, named):
+                server = _describe(plan, nova, facts, root_disk=root_disk, is_named=facts.id in named)
+                described.append(server)
+            if not skips_ephemeral:
+                plan.omissions |= ephemeral_disk_problem(facts)
+        run = _new_run(plan, described, connection.session.get_project_id() or "", names, excluded)
+    for group in _group_servers(filter(_disk_ids, described), named):
         server_ids = [each.id for each in group]
         with plan.skipping(*server_ids, unless=needs_named and not named.isdisjoint(server_ids)):
-            undescribed = plan.add_set(group)
+            undescribed = plan.add_set(group, run)
             while undescribed:  # a server that shares all its disks needs backups of its own
-                undescribed = plan.add_set(undescribed)
+                undescribed = plan.add_set(undescribed, run)
     return plan
 
 
@@ -111,8 +135,9 @@ def plan_project(
     volumes: Sequence[VolumeFacts],
     exclusion: Exclusion,
     *,
-    root_disk: bool,
+    root_disk: bool | None,
     needs_named: bool,
+    skips_ephemeral: bool = False,
 ) -> ServerPlan:
     """Plan one backup of each of `volumes` and of each disk of the selected servers, except for the excluded ones.
     With `needs_named`, raise SourceGone or InvalidSpec for a name that is wrong."""
@@ -134,8 +159,11 @@ def plan_project(
         described = []
         for facts in kept:
             with plan.skipping(facts.id, unless=False):
-                described.append(_describe_fully(nova, facts, excluded_ids, root_disk=root_disk))
-        _add_disjoint_sets(plan, described, _named_ids(kept, names))
+                described.append(_describe_fully(plan, nova, facts, excluded_ids, root_disk=root_disk))
+            if not skips_ephemeral:
+                plan.omissions |= ephemeral_disk_problem(facts)
+        run = _new_run(plan, described, connection.session.get_project_id() or "", names, exclusion.words)
+        _add_disjoint_sets(plan, described, _named_ids(kept, names), run)
         for facts in kept:
             lacks_root_disk = root_disk and facts.id in plan.errors and root_disk_id(facts.id) not in excluded_ids
             if lacks_root_disk and may_have_root_disk(nova, facts):
@@ -203,12 +231,12 @@ def _group_servers(servers: Iterable[ServerDescription], named: set[str]) -> lis
     return groups
 
 
-def _add_disjoint_sets(plan: ServerPlan, servers: Iterable[ServerDescription], named: set[str]) -> None:
+def _add_disjoint_sets(plan: ServerPlan, servers: Iterable[ServerDescription], named: set[str], run: ServerRun) -> None:
     for group in _group_servers(filter(_disk_ids, servers), named):
         # So a shared volume describes the server with the fewest disks, which may have no other backup for that.
         group.sort(key=lambda each: len(_disk_ids(each)), reverse=True)
         with plan.skipping(*(each.id for each in group), unless=False):
-            for server in plan.add_set(group):
+            for server in plan.add_set(group, run):
                 say(
                     f"Warning: all disks of {server.name} are backed up as those of other servers. For"
                     " `restore --server`, it needs its root disk or a separate backup."
@@ -250,49 +278,50 @@ def _read_description(nova: OpenStackNova, facts: ServerFacts) -> ServerDescript
         logger.removeHandler(handler)
 
 
-def _describe(nova: OpenStackNova, facts: ServerFacts, *, root_disk: bool) -> ServerDescription:
-    """Describe the server with the disks to back up, and print what is left out. Raises InvalidSpec."""
+def _describe(
+    plan: ServerPlan, nova: OpenStackNova, facts: ServerFacts, *, root_disk: bool | None, is_named: bool
+) -> ServerDescription:
+    """Describe the server with the disks to back up. It has none only if the user has chosen that. Raises InvalidSpec."""
     server = _read_description(nova, facts)
     if server.flavor is None:
         say(f"Warning: Nova did not describe {server.name}, so its backup lacks its flavor, networks and devices.")
-    server = _with_wanted_root_disk(nova, facts, server, root_disk=root_disk)
-    if not _disk_ids(server):
+    server = _with_wanted_root_disk(plan, nova, facts, server, root_disk=root_disk)
+    if _disk_ids(server):
+        return server
+    if root_disk is not False:
         raise InvalidSpec(f"server {server.name!r} has no Cinder volume and no root disk to back up")
+    if is_named:
+        raise InvalidSpec(f"server {server.name!r} has no Cinder volume, so --no-root-disk leaves nothing to back up")
+    say(f"{server.name} has no volume, so --no-root-disk leaves it out.")
     return server
 
 
 def _describe_fully(
-    nova: OpenStackNova, facts: ServerFacts, excluded_ids: Collection[str], *, root_disk: bool
+    plan: ServerPlan, nova: OpenStackNova, facts: ServerFacts, excluded_ids: Collection[str], *, root_disk: bool | None
 ) -> ServerDescription:
     """Describe the server with the disks to back up, which may be none. Raises InvalidSpec, Unavailable."""
     server = _read_description(nova, facts)
     if server.flavor is None:  # such a set would displace the last one from which the server can be created
         raise Unavailable(f"Nova did not describe server {facts.name}")
     if root_disk_id(facts.id) not in excluded_ids:
-        server = _with_wanted_root_disk(nova, facts, server, root_disk=root_disk)
+        server = _with_wanted_root_disk(plan, nova, facts, server, root_disk=root_disk)
     return server.excluding(excluded_ids)
 
 
 def _with_wanted_root_disk(
-    nova: OpenStackNova, facts: ServerFacts, server: ServerDescription, *, root_disk: bool
+    plan: ServerPlan, nova: OpenStackNova, facts: ServerFacts, server: ServerDescription, *, root_disk: bool | None
 ) -> ServerDescription:
-    """Add the root disk if it is requested or is the only disk, and otherwise warn that it is left out."""
-    verb = "is not"
-    try:
-        has_root_disk = bool(server.image) or nova.has_root_disk(facts)
-    except CinderbankError:
-        has_root_disk = True  # the backup of the root disk asks again
-        verb = "may not be"
-    if has_root_disk and (root_disk or not _disk_ids(server)):
-        if not root_disk:
-            say(f"{server.name} has no volume, so its root disk is backed up. Some clouds suspend the guest for that.")
+    """Add the root disk if it is requested. Without a choice, add it if it is the only disk, and otherwise note in the
+    plan that it is left out: copying it unasked could suspend the guest."""
+    if root_disk is False or not (server.image or may_have_root_disk(nova, facts)):
+        return server
+    if root_disk:
         return server.with_root_disk()
-    if has_root_disk:
-        say(
-            f"Warning: the root disk of {server.name} {verb} a volume, and is not backed up. Add --root-disk to"
-            " include it; some clouds suspend the guest for that."
-        )
-    return server
+    if _disk_ids(server):
+        plan.omissions |= root_disk_problem(facts)
+        return server
+    say(f"{server.name} has no volume, so its root disk is backed up. Some clouds suspend the guest for that.")
+    return server.with_root_disk()
 
 
 def _disk_ids(server: ServerDescription) -> list[str]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from typing import Any
 
 from openstack.connection import Connection
 
@@ -17,6 +18,7 @@ from cinderbank.backup.server_metadata import (
     Flavor,
     Port,
     ServerDescription,
+    ServerGroup,
     is_first_disk,
 )
 from cinderbank.errors import CinderbankError, InvalidSpec, OverQuota, SourceGone, Unavailable, Unsupported
@@ -32,6 +34,7 @@ from cinderbank.openstack.http import (
     list_pages,
     optional_service,
     parse_created,
+    protocol_error,
     read,
     require_uuid,
     translate_errors,
@@ -51,6 +54,8 @@ MICROVERSION = "2.47"
 """The first version in which a server shows the name and the size of its flavor."""
 _DOWN_CELL_MICROVERSION = "2.69"
 """The first version that shows the servers of a cell that is down. Earlier ones omit them, or fail with 500."""
+_STATUSES_THAT_HIDE_POWER = frozenset({"RESIZE", "VERIFY_RESIZE", "REVERT_RESIZE", "REBUILD", "MIGRATING", "ERROR"})
+_STATUS_BY_POWER_STATE = {3: "PAUSED", 4: "SHUTOFF", 7: "SUSPENDED"}
 
 
 class OpenStackNova:
@@ -109,8 +114,15 @@ class OpenStackNova:
         return JsonBody(response, call).inner("server")
 
     def servers(self) -> Sequence[ServerFacts]:
+        try:
+            return self._list_reachable(MICROVERSION)
+        except Unsupported:  # 406 from a Nova before Pike
+            return self._list_reachable(None)
+
+    def _list_reachable(self, microversion: str | None) -> Sequence[ServerFacts]:
         call = Call("list", "the servers of the project")
-        found = list_items(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
+        url = self._url("/servers/detail", call)
+        found = list_items(self._proxy, url, call, key="servers", params={}, microversion=microversion)
         return _parse_server_list([JsonBody(each, call) for each in found]).servers
 
     def list_servers(self, expected_ids: Collection[str] = ()) -> ServerList:
@@ -161,7 +173,9 @@ class OpenStackNova:
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            details = ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+            details = ServerDescription(
+                id=server.id, name=server.name, set_id=set_id, volumes=volumes, state=server.status
+            )
             knows_root = False
         details = describe_ports(self._neutron, details, server.project_id)
         in_cinder = []
@@ -201,6 +215,7 @@ class OpenStackNova:
                 name=flavor.text("original_name"),
                 vcpus=flavor.needed_number("vcpus"),
                 ram_mib=flavor.needed_number("ram"),
+                ephemeral_gib=flavor.number("ephemeral") or None,
             ),
             image=self._image_name(server.inner("image").id()) if has_image else None,
             availability_zone=facts.availability_zone or None,
@@ -208,8 +223,21 @@ class OpenStackNova:
             security_groups=tuple(groups[:MAX_LIST_ITEMS]),
             ports=_parse_ports(server.inner("addresses"), port_ids),
             config_drive="config_drive" in server.names() or None,
+            state=_parse_state(server),
+            server_groups=self._read_server_groups(facts),
         )
         return details, bool(root)
+
+    def _read_server_groups(self, server: ServerFacts) -> tuple[ServerGroup, ...] | None:
+        """Return the groups that have the server. Warn and return None if Nova does not list them."""
+        call = Call("list", "server groups")
+        try:
+            response = read(self._proxy, self._url("/os-server-groups", call), call, microversion=MICROVERSION)
+            groups = _parse_groups_of(server.id, response, call)
+        except CinderbankError as error:
+            log.warning("server %s is backed up without its server groups: %s", server.name, error)
+            return None
+        return tuple(groups[:MAX_LIST_ITEMS])
 
     def _image_name(self, image_id: str) -> str:
         """Return the image's name, which another site may know too, or its id if it has none or cannot be read."""
@@ -244,16 +272,45 @@ def _parse_attachments(attachments: list[JsonBody], root_device: str, *, has_ima
     )
 
 
+def _parse_state(server: JsonBody) -> str:
+    status = server.needed_text("status")
+    if status not in _STATUSES_THAT_HIDE_POWER:
+        return status
+    return _STATUS_BY_POWER_STATE.get(server.number("OS-EXT-STS:power_state") or 0, status)
+
+
+def _parse_groups_of(server_id: str, response: Mapping[str, Any], call: Call) -> list[ServerGroup]:
+    groups = []
+    parsed = JsonBody(response, call).objects("server_groups")
+    for group, content in zip(parsed, response.get("server_groups") or (), strict=True):
+        members = content.get("members") or []
+        policies = content.get("policies") or [""]
+        if not (isinstance(members, list) and isinstance(policies, list)):
+            raise protocol_error(call, "`members` or `policies` is not a list")
+        if server_id in members:
+            groups.append(ServerGroup(name=group.text("name"), policy=str(policies[0])))
+    return sorted(groups, key=lambda each: each.name)
+
+
 def _parse_ports(addresses: JsonBody, ids_by_mac: dict[str, str]) -> tuple[Port, ...]:
     """Group the IP addresses, which Nova lists by network, into one port for each MAC address."""
-    ports: dict[tuple[str, str], list[str]] = {}
+    by_port: dict[tuple[str, str], list[JsonBody]] = {}
     for network in addresses.names():
         for each in addresses.objects(network):
-            ports.setdefault((network, each.text("OS-EXT-IPS-MAC:mac_addr")), []).append(each.text("addr"))
-    return tuple(
-        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(ips[:MAX_LIST_ITEMS]))
-        for (network, mac), ips in list(ports.items())[:MAX_SERVER_PORTS]
-    )
+            by_port.setdefault((network, each.text("OS-EXT-IPS-MAC:mac_addr")), []).append(each)
+    ports = []
+    for (network, mac), listed in by_port.items():
+        kept = listed[:MAX_LIST_ITEMS]
+        fixed = [each for each in kept if each.text("OS-EXT-IPS:type") != "floating"]
+        port = Port(
+            id=ids_by_mac.get(mac),
+            network=network,
+            mac_address=mac,
+            addresses=tuple(each.text("addr") for each in kept),
+            fixed_addresses=tuple(each.text("addr") for each in fixed),
+        )
+        ports.append(port)
+    return tuple(ports[:MAX_SERVER_PORTS])
 
 
 def unreachable_server_error(server_id: str) -> Unavailable:
@@ -276,6 +333,12 @@ def _parse_server_list(listed: Sequence[JsonBody]) -> ServerList:
     return ServerList(servers, tuple(sorted(unreachable_ids)))
 
 
+def _flavor_gib(server: JsonBody, disk: str) -> int:
+    if "flavor" not in server.names():
+        return 0
+    return server.inner("flavor").number(disk) or 0
+
+
 def _parse_server(server: JsonBody) -> ServerFacts:
     return ServerFacts(
         id=server.id(),
@@ -287,6 +350,7 @@ def _parse_server(server: JsonBody) -> ServerFacts:
         metadata=server.texts("metadata"),
         has_image="image" in server.names(),
         task_state=server.text(TASK_STATE_KEY) if server.text("OS-EXT-STS:vm_state") else None,
-        disk_gib=(server.inner("flavor").number("disk") or 0) if "flavor" in server.names() else 0,
+        disk_gib=_flavor_gib(server, "disk"),
+        ephemeral_gib=_flavor_gib(server, "ephemeral"),
         created_at=server.time("created"),
     )

@@ -67,8 +67,10 @@ def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str])
     return Port(
         id=facts.id,
         network=port.network or settings.network_id,
+        network_id=settings.network_id,
         mac_address=port.mac_address,
         addresses=port.addresses,
+        fixed_addresses=port.fixed_addresses,
         security=security,
     )
 

@@ -189,7 +189,7 @@ class ServerCreator:
         if found.get("visibility") == "shared" and self._is_admin(call):
             # That is Glance's default, and shares an image only with its members.
             return self._is_image_member(JsonBody(found, call).id(), call)
-        is_private = found.get("shared") is False or found.get("visibility") == "private"
+        is_private = found.get("shared") is False or found.get("visibility") in ("private", "community")
         return not is_private or bool(found.get("router:external"))
 
     def _is_image_member(self, image_id: str, call: Call) -> bool:
@@ -204,27 +204,48 @@ class ServerCreator:
         """Return the only resource with this name or id. The project's own are preferred, because an
         administrator sees those of all projects, and each has a security group `default`."""
         call = Call("find", f"{kind} {name!r}")
-        service, version = _APIS[kind]
-        url = f"{self._endpoint(service, call).removesuffix(version)}{version}/{kind}s"
-        # The id of a flavor may be any text.
-        params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
-
-        def matches(scope: dict[str, str]) -> list[Mapping[str, Any]]:
-            listed = list_items(
-                self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | scope
-            )
-            return [it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items()]
-
-        own = matches({OWNER_FIELDS[service]: self.project_id()}) if service in OWNER_FIELDS else []
-        found = own or matches({})
-        if not own and not is_uuid(name):
-            # An administrator also sees the private resources of other projects. Only an ID may select one.
-            found = [each for each in found if self._is_shared(each, call)]
+        if kind == "image":
+            found = self._find_images(name, call)
+        else:
+            # The id of a flavor may be any text.
+            filters = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
+            found = self._list_matches(kind, name, filters, call)
         if len(found) != 1:
             amount = "more than one" if found else "no"
             options = "--image" if kind == "image" else f"--map-{kind} or --{kind}"
             raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with {options}")
         return found[0]
+
+    def _find_images(self, name: str, call: Call) -> list[Mapping[str, Any]]:
+        """Return the images that this name or ID may mean. Glance lists hidden images only on request, and omits the
+        community images of other projects. Anybody can publish one of those, so only its ID selects it."""
+        if is_uuid(name):
+            root = self._endpoint("image", call).removesuffix("/v2")
+            try:
+                return [read(self._services["image"], f"{root}/v2/images/{name}", call)]
+            except SourceGone:
+                return []
+        # Without an operator of our own, Glance would take the text before a colon for one.
+        by_name = {"name": f"eq:{name}" if ":" in name else name}
+        visible = self._list_matches("image", name, by_name, call)
+        return visible or self._list_matches("image", name, by_name | {"os_hidden": "true"}, call)
+
+    def _list_matches(self, kind: str, name: str, filters: dict[str, str], call: Call) -> list[Mapping[str, Any]]:
+        service, version = _APIS[kind]
+        url = f"{self._endpoint(service, call).removesuffix(version)}{version}/{kind}s"
+
+        def matches(scope: dict[str, str]) -> list[Mapping[str, Any]]:
+            listed = list_items(
+                self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=filters | scope
+            )
+            return [it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items()]
+
+        own = matches({OWNER_FIELDS[service]: self.project_id()}) if service in OWNER_FIELDS else []
+        found = own or matches({})
+        if own or is_uuid(name):
+            return found
+        # An administrator also sees the private resources of other projects. Only an ID may select one.
+        return [each for each in found if self._is_shared(each, call)]
 
     def require_key_pair(self, name: str) -> str:
         call = Call("find", f"key pair {name!r}")

@@ -68,6 +68,7 @@ ENDPOINT_OVERRIDES = {
     "volumev3_endpoint_override": "block-storage",
     "image_endpoint_override": "image",
     "compute_endpoint_override": "compute",
+    "network_endpoint_override": "network",
     "key_manager_endpoint_override": "key-manager",
 }
 
@@ -126,6 +127,11 @@ class CloudEntry(BaseModel):
     cacert: str | None = None
     endpoint_overrides: Mapping[str, Url] = {}
     """Service type to URL."""
+
+    @property
+    def overrides_trusted_service(self) -> bool:
+        """True if an override could make us believe false things about volumes. Neutron only describes ports."""
+        return any(service != "network" for service in self.endpoint_overrides)
 
 
 def parse_cloud(content: bytes, cloud_name: str) -> CloudEntry:

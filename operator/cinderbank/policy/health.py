@@ -14,6 +14,8 @@ from cinderbank.time_format import format_time
 
 MAX_NAMES_SHOWN = 3
 SERVERS_UNREACHABLE = "ServersUnreachable"
+ROOT_DISKS_LEFT_OUT = "RootDisksLeftOut"
+EPHEMERAL_DISKS_LEFT_OUT = "EphemeralDisksLeftOut"
 
 
 def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str] | None:
@@ -37,6 +39,24 @@ def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str
             " server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
         )
     return None
+
+
+def left_out_disks_problem(selection: Selection) -> tuple[str, str] | None:
+    """Return reason and message if the sets of servers lack disks, and the user has not chosen that."""
+    messages = {}
+    if names := selection.root_disks_left_out:
+        messages[ROOT_DISKS_LEFT_OUT] = (
+            f"the root disks of {len(names)} servers are not volumes, and are NOT backed up: {_format_list(names)}. Set"
+            " spec.selector.servers.rootDisks to true to include them (docs/servers.md), or to false to accept that"
+        )
+    if names := selection.ephemeral_disks_left_out:
+        messages[EPHEMERAL_DISKS_LEFT_OUT] = (
+            f"the ephemeral disks of {len(names)} servers are NOT backed up, because Nova cannot copy them:"
+            f" {_format_list(names)}. Move their data to volumes, and set spec.selector.servers.skipEphemeralDisks"
+        )
+    if not messages:
+        return None
+    return next(iter(messages)), "; ".join(messages.values())
 
 
 def missed_servers_condition(server_ids: Collection[str]) -> Condition:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -84,6 +85,8 @@ class Selection:
     """Selected PVCs whose volumes the project does not have, by volume."""
     root_disks_left_out: tuple[str, ...] = ()
     """The names of the servers whose root disk is left out, although the user has not chosen that."""
+    ephemeral_disks_left_out: tuple[str, ...] = ()
+    """The names of the servers that have ephemeral disks, unless the user has accepted their loss."""
     unreachable_servers: tuple[str, ...] = ()
     """The IDs of the servers that may be selected, but that Nova cannot describe because their cell is down."""
     floor: Floor = field(default=Floor(), compare=False)
@@ -340,6 +343,11 @@ def drill_name(backup: str) -> str:
 def trigger_digest(trigger: str) -> str:
     """Return a digest of the trigger that is a valid label value."""
     return blake2b(trigger.encode(), digest_size=8).hexdigest()
+
+
+def selection_digest(*criteria: object) -> str:
+    """Return `ServerRun.selection` for these JSON values."""
+    return trigger_digest(json.dumps(criteria, sort_keys=True))
 
 
 def child_labels(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str, str]:

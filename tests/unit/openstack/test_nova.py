@@ -9,7 +9,7 @@ import pytest
 from openstack.connection import Connection
 
 from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
-from cinderbank.cli.server_backups import server_backups
+from cinderbank.cli.server_backups import plan_servers
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.jobs.job import JobCloud
@@ -128,7 +128,8 @@ def test_the_backup_of_a_node_leaves_out_our_temporary_volume(cloud: Cloud, tag:
     attached = [{"volumeId": VOLUME}, {"volumeId": OTHER}]
     cloud.nova("GET", f"/servers/{ID}/os-volume_attachments", Answer(body={"volumeAttachments": attached}))
     cloud.cinder("GET", f"/volumes/{OTHER}", Answer(body={"volume": IN_CINDER | {"id": OTHER, "metadata": {tag: "x"}}}))
-    [spec] = server_backups(["db"], JobCloud("here", json.dumps(cloud.clouds_yaml()).encode())).values()
+    access = JobCloud("here", json.dumps(cloud.clouds_yaml()).encode())
+    [spec] = plan_servers(["db"], access, root_disk=False, needs_named=True).backups.values()
     assert (spec["source"], spec["set"]["size"]) == ({"volumeID": VOLUME}, 1)
     assert [each["excluded"] for each in spec["server"]["volumes"]] == [False, True]
 

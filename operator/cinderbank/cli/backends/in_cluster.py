@@ -128,11 +128,6 @@ class OperatorBackend:
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         return policies_by_volume(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
 
-    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        from cinderbank.cli.server_backups import server_backups  # its SDK takes a second to load
-
-        return server_backups(names, self.cloud())
-
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
         if self._is_without_bank:
             points = self.history()

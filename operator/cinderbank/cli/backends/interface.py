@@ -64,9 +64,6 @@ class Backend(PlanningBackend, Protocol):
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         """Return the names of the policies that select each volume, by volume ID."""
 
-    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers."""
-
     def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
         """Return at least the backups of these volumes up to this age. `history` may be only a sample."""
 

@@ -37,7 +37,6 @@ from cinderbank.cli.exit_codes import BUG, FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.option_types import first_given
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay, report_results
-from cinderbank.cli.server_backups import server_backups
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.clouds import open_connection, read_cloud
@@ -171,9 +170,6 @@ class LocalBackend:
 
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         return {}
-
-    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        return server_backups(names, self._cloud)
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
         return from_bank.volumes_in_bank(self._bank, site)

@@ -177,7 +177,7 @@ def _check_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[F
         entry = parse_cloud(cloud.clouds_yaml, cloud.name)
         yield from examine_project(connection, entry.auth_url)
     nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
-    yield from run_check("devices", _check_devices(cluster, nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+    yield from run_check("devices", _check_devices(cluster, nodes, entry.auth_url, entry.overrides_trusted_service))
 
 
 def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:

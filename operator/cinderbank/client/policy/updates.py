@@ -60,12 +60,17 @@ def with_schedule(spec: Raw, cron: str) -> Raw:
     return changed
 
 
+def _may_select_less(selector_patch: Raw | None) -> bool:
+    harmless = {"servers": {"rootDisks": True, "skipEphemeralDisks": True}}
+    return selector_patch is None or deep_merge(harmless, selector_patch) != harmless
+
+
 def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
     changed, retention = (
         _build_patch(policy["spec"], spec).keys(),
         RetentionSpec.read(spec.get("retention") or {}, "spec.retention"),
     )
-    if _build_patch(policy["spec"], spec).get("selector", {}) not in ({}, {"servers": {"rootDisks": True}}):
+    if _may_select_less(_build_patch(policy["spec"], spec).get("selector", {})):
         yield "Volumes that only the old selector matches get no more backups."
     if changed & {"retention", "timeZone"} and retention.has_rules and not retention.dry_run:
         yield "Existing backups that the new rules do not keep are deleted. With retention.dryRun they are only listed."

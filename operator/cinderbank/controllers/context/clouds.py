@@ -113,7 +113,7 @@ class CloudCache:
             connection, cinder, glance, OpenStackKeyManager(connection),
             cloud_name, secret, entry.auth_url,
             f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
-            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin, whereabouts=describe_connection(connection),
+            has_endpoint_overrides=entry.overrides_trusted_service, origin=origin, whereabouts=describe_connection(connection),
         )  # fmt: skip
 
 

@@ -29,7 +29,12 @@ from cinderbank.controllers.policy.pod_groups import PodGroupReader
 from cinderbank.controllers.policy.retention import PolicyRetention
 from cinderbank.controllers.policy.rollbacks import RollbackIndex
 from cinderbank.controllers.policy.selector import PolicySelector
-from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets, group_dependent_volumes
+from cinderbank.controllers.policy.sets import (
+    build_set_specs,
+    describe_server_run,
+    divide_into_sets,
+    group_dependent_volumes,
+)
 from cinderbank.controllers.policy.status import (
     PolicyResult,
     PolicyState,
@@ -39,7 +44,6 @@ from cinderbank.controllers.policy.status import (
     failed_status,
     format_clock_ahead,
     format_missed_runs,
-    format_root_disks_left_out,
     last_known_volumes,
     rejection_condition,
     root_disks_status,
@@ -57,7 +61,7 @@ from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.floor import stand_in_tags
-from cinderbank.policy.health import missed_servers_condition
+from cinderbank.policy.health import left_out_disks_problem, missed_servers_condition
 from cinderbank.policy.pod_groups import pod_group_tags
 from cinderbank.policy.rollbacks import Rollbacks, is_stopped_since_rollback
 from cinderbank.policy.schedule import (
@@ -229,7 +233,7 @@ class PolicyReconciler:
         """Continue the run or, without one, apply retention. Write the status, and return the next delay."""
         state = _restart_expiry_after_gap(state, rules)
         work = decide_due_work(state, rules, repeat_delay, selection, rollbacks)
-        self._warn_of_root_disks(state, selection, work.decision)
+        self._warn_of_left_out_disks(state, selection, work.decision)
         state, memory = self._begin_run(state, work.decision)
         if is_stopped_since_rollback(rollbacks, selection.volumes, state.children):
             state = replace(state, spec=state.spec.with_optional_hooks())
@@ -270,14 +274,14 @@ class PolicyReconciler:
         due_times = rpo_at, self._rollbacks.stale_until(state), *_scheduled_times(work, selection)
         return min(max_seconds, *(_seconds_until(at, state.now) for at in due_times))
 
-    def _warn_of_root_disks(self, state: ValidPolicy, selection: Selection, decision: RunDecision) -> None:
-        """Warn of the root disks that are left out: once for each run, and whenever they change."""
-        warning = format_root_disks_left_out(selection)
-        if warning and (decision.began or root_disks_status(selection) != state.before.root_disks_left_out):
-            self._context.events.say(state.raw, "RootDisksLeftOut", warning, warning=True)
+    def _warn_of_left_out_disks(self, state: ValidPolicy, selection: Selection, decision: RunDecision) -> None:
+        """Warn of the disks that are left out: once for each run, and whenever the root disks among them change."""
+        lack = left_out_disks_problem(selection)
+        if lack and (decision.began or root_disks_status(selection) != state.before.root_disks_left_out):
+            self._context.events.say(state.raw, *lack, warning=True)
 
     def _describe_server(
-        self, state: ValidPolicy, selection: Selection, volume_id: VolumeId, run: Run
+        self, state: ValidPolicy, selection: Selection, volume_id: VolumeId, run: Run, attempt: RetryAttempt | None
     ) -> ServerDescription | None:
         server = selection.server_of(volume_id)
         if server is None:
@@ -285,7 +289,9 @@ class PolicyReconciler:
         described = self.objects.described(state.key, state.project, server, run).excluding(selection.excluded)
         if described.gap:
             self._context.events.say(state.raw, NOT_DESCRIBED, f"volume {volume_id}: {described.gap}", warning=True)
-        return described
+        first_run_at = attempt.run_at if attempt else run.at
+        server_run = describe_server_run(state.key, state.spec.volumes, selection, first_run_at)
+        return described.model_copy(update={"run": server_run})
 
     def _find_unprotected(
         self, state: ValidPolicy, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
@@ -352,7 +358,7 @@ class PolicyReconciler:
                 for child in state.children if concurrency is Concurrency.REPLACE else ():
                     if child.volume_id == volume_id and child.state is ChildState.WORKING:
                         self.objects.cancel_child(state.key, child)
-                server = self._describe_server(state, selection, volume_id, memory.run)
+                server = self._describe_server(state, selection, volume_id, memory.run, chosen[volume_id])
                 name = names.get(volume_id, "")
                 attempt = chosen[volume_id]
                 number = number_of(attempt.run_at if attempt else memory.run.at)

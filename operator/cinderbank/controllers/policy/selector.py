@@ -63,7 +63,11 @@ class PolicySelector:
         unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
         selection = replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen, floor=floor)
         selection = replace(selection, unreachable_servers=unreachable)
-        return self._with_root_disks(state, volumes, selection, exclude)
+        volumes_and_disks, selection = self._with_root_disks(state, volumes, selection, exclude)
+        if selector.servers and not selector.servers.skip_ephemeral_disks:
+            names = tuple(each.name or each.id for each in selection.servers if each.ephemeral_gib)
+            selection = replace(selection, ephemeral_disks_left_out=names)
+        return volumes_and_disks, selection
 
     def _with_root_disks(
         self, state: ValidPolicy, volumes: Sequence[VolumeFacts], selection: Selection, exclude: Pattern

@@ -11,10 +11,13 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from cinderbank.api.volume_backup import BackupSet
+from cinderbank.api.volume_backup_policy import VolumeSelector
+from cinderbank.backup.server_metadata import ServerRun
 from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.facts import ServerFacts, VolumeId
+from cinderbank.kube.objects import Key
 from cinderbank.policy.pod_groups import PodGroups, join_overlapping, volumes_by_group
-from cinderbank.policy.volume_selection import child_name
+from cinderbank.policy.volume_selection import Selection, child_name, run_label, selection_digest, trigger_digest
 
 
 def divide_into_sets(
@@ -67,3 +70,19 @@ def build_set_specs(
             name = child_name(policy, volumes[0], run_at)
             specs |= dict.fromkeys(members, BackupSet(name=name, size=len(members), partial=partial or None))
     return specs if len(specs) > 1 or specs.keys() & sizes else dict.fromkeys(specs)
+
+
+def describe_server_run(policy: Key, selector: VolumeSelector, selection: Selection, run_at: datetime) -> ServerRun:
+    """Describe the run for the set of one of its servers. A server counts unless the user has left it without a disk."""
+    count = len(selection.unreachable_servers)
+    for server in selection.servers:
+        has_selected_disk = not selection.excluded.issuperset(server.volume_ids)
+        if has_selected_disk or (server.name or server.id) in selection.root_disks_left_out:
+            count += 1
+    criteria = selector.model_dump(mode="json", by_alias=True, exclude_defaults=True, include={"servers", "exclude"})
+    owner = trigger_digest(f"{policy.namespace}/{policy.name}")[:8]
+    return ServerRun(
+        selection=selection_digest(selection.servers[0].project_id, criteria),
+        id=f"{run_label(run_at)}-{owner}",
+        server_count=count,
+    )

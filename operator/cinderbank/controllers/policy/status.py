@@ -40,6 +40,7 @@ from cinderbank.policy.health import (
     backups_succeeded_condition,
     consistent_condition,
     coverage_problem,
+    left_out_disks_problem,
     unreadable_condition,
 )
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
@@ -100,7 +101,8 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     if has_nothing_remaining(spec, selection):
         return ready_conditions(NOTHING_REMAINS, "the namespace has no Cinder PVC that needs this policy")
     if count == 0:
-        return stalled_conditions("NothingSelected", format_root_disks_left_out(selection) or NOTHING_SELECTED)
+        lack = left_out_disks_problem(selection)
+        return stalled_conditions("NothingSelected", lack[1] if lack else NOTHING_SELECTED)
     if count > spec.max_volumes:
         return stalled_conditions(
             "TooManyVolumes",
@@ -111,8 +113,6 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     parts = [f"{count} volumes are selected"]
     if absent:
         parts.append(f"not found in the project: {', '.join(absent[:5])}{', ...' if len(absent) > 5 else ''}")
-    if warning := format_root_disks_left_out(selection):
-        parts.append(warning)
     if diskless := [each.id for each in selection.servers if not each.volume_ids]:
         parts.append(f"{len(diskless)} selected servers have no volume and are not backed up, such as {diskless[0]}")
     if left_out:
@@ -120,15 +120,6 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     if spec.suspend:
         return ready_conditions("Suspended", "; ".join((*parts, "the schedule is suspended")))
     return ready_conditions("OnSchedule", "; ".join(parts))
-
-
-def format_root_disks_left_out(selection: Selection) -> str:
-    if not (names := selection.root_disks_left_out):
-        return ""
-    return (
-        f"the root disks of {len(names)} servers are not volumes, and are NOT backed up: {format_names(names, most=3)}."
-        " Set spec.selector.servers.rootDisks to true to include them (docs/servers.md), or to false to accept that"
-    )
 
 
 def root_disks_status(selection: Selection) -> RootDisksLeftOut | None:
@@ -374,6 +365,13 @@ def _unmet_request(spec: VolumeBackupPolicySpec) -> InvalidSpec | None:
     return None
 
 
+def _spec_problem(spec: VolumeBackupPolicySpec, selection: Selection) -> tuple[str, str] | None:
+    """Return reason and message if the backups are made, but the spec needs a correction or a choice."""
+    if unmet := _unmet_request(spec):
+        return unmet.reason, unmet.message
+    return left_out_disks_problem(selection)
+
+
 def _health_conditions(
     state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified: VerifiedBackups
 ) -> list[Condition]:
@@ -401,8 +399,8 @@ def _health_conditions(
         readiness = error_conditions(verified.error)
     elif needs_person:
         readiness = stalled_conditions(succeeded.reason, succeeded.message)
-    elif unmet := _unmet_request(state.spec):
-        readiness = stalled_conditions(unmet.reason, unmet.message)
+    elif unmet := _spec_problem(state.spec, selection):
+        readiness = stalled_conditions(*unmet)
     elif bad := [each for each in others if each.status == "False"]:
         readiness = ready_conditions(bad[0].reason, f"{bad[0].message}. {baseline[0].message}")
     else:

@@ -82,7 +82,8 @@ def stored():
     ("options", "expected"),
     [
         ({}, "[db-0 db-1] [dns-root] [web-0 web-root] v0"),
-        ({"root_disk": False}, "[db-0 db-1] [dns-root] [web-0] v0"),
+        ({"root_disk": None}, "[db-0 db-1] [dns-root] [web-0] v0"),
+        ({"root_disk": False}, "[db-0 db-1] [web-0] v0"),
         ({"server": "w*"}, "[web-0 web-root] db-0 db-1 v0"),
         ({"server": "w*", "exclude": "db"}, "[web-0 web-root] v0"),
         ({"exclude": f"web {VOLUME}"}, "[db-0 db-1] [dns-root]"),

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import time_machine
 
-from cinderbank.cli.server_backups import plan_servers, server_backups
+from cinderbank.cli.server_backups import plan_servers
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import GIB
 from cinderbank.jobs.job import JobCloud
@@ -62,6 +62,8 @@ class Nova:
                 return Answer(200)
             case ["flavors", *_]:
                 return Answer(body={"flavors": [{"id": "1", "name": "small"}]})
+            case ["os-server-groups"]:
+                return Answer(body={"server_groups": []})
             case ["servers"]:
                 self.created.append(request.json["server"])
                 return Answer(202, {"server": self.add("new", 0)})
@@ -102,7 +104,7 @@ def reasons(out, condition="Banked"):
     return Counter(f"{name} {each['reason']}" for name, each in found if each["type"] == condition)
 
 
-def sets(nova, *names, root_disk=False):
+def sets(nova, *names, root_disk=None):
     """Returns the server of each backup, by set."""
     found = {}
     for each in plan_servers(names, nova.access, root_disk=root_disk, needs_named=True).backups.values():
@@ -120,7 +122,7 @@ def test_named_servers_share_a_set_and_matched_ones_have_their_own(nova):
     assert sets(nova, "a*") == [["a"], ["a"]]
     for name, error in (("a", InvalidSpec), ("x", SourceGone), ("x*", SourceGone)):
         with pytest.raises(error):
-            server_backups(["b", name], nova.access)
+            sets(nova, "b", name)
 
 
 def test_a_multi_attach_volume_completes_all_its_servers(nova):
@@ -135,8 +137,9 @@ def test_a_root_disk_is_backed_up_or_named_even_if_nova_fails(nova, capsys, is_b
     nova.add("dns", 0)
     nova.broken = [nova.add("web")["id"]] * is_broken
     assert sets(nova, "*") == [["dns"], ["web"]]
-    err = capsys.readouterr().err
-    assert "root disk of web" in err and "Add --root-disk" in err and ("did not describe web" in err) == is_broken
+    assert ("did not describe web" in capsys.readouterr().err) == is_broken
+    [problem] = plan_servers(["*"], nova.access, root_disk=None, needs_named=True).omissions.values()
+    assert "root disk of web" in problem.message and "Add --root-disk" in problem.message
     assert sets(nova, "web", root_disk=True) == [["web", "web"]]
 
 
@@ -179,7 +182,7 @@ def test_a_server_with_a_problem_costs_only_its_own_backup(nova):
     nova.add("well")
     found = reasons(command(ALL, 1)[0])
     assert [found[f"{it} Committed"] for it in ("shelved", "busy", "broken", "well")] == [1, 1, 1, 2]
-    out, _ = command("backup --server well --server gone --bank ./bank -o json", 1)
+    out, _ = command("backup --server well --server gone --no-root-disk --bank ./bank -o json", 1)
     assert reasons(out) == {"well Committed": 1} and json.loads(out)["problems"][0]["name"] == "server/gone"
     assert nova.leftovers() == []
 
@@ -231,7 +234,7 @@ def test_a_restore_names_an_older_set_with_the_root_disk(nova):
     nova.add("web")
     with time_machine.travel(time.time() - 3600):
         command(ALL)
-    command("backup --server web --bank ./bank")
+    command("backup --server web --no-root-disk --bank ./bank")
 
     out, _ = command("restore --server web --dry-run --bank ./bank")
     as_of = out.split("lacks the root disk; --as-of ")[1].split()[0]

@@ -128,6 +128,10 @@ def test_a_cinder_of_the_tenant_gets_no_key_and_shares_no_list(site: Site, servi
     assert "overrides an endpoint" in site.refusal(cloud) and cloud.origin != site.open().origin
 
 
+def test_an_override_of_neutron_keeps_the_trust(site: Site) -> None:
+    assert not site.open(network_endpoint_override=site.other.url).has_endpoint_overrides
+
+
 def test_other_spellings_of_an_override_have_no_effect(site: Site) -> None:
     url = f"{site.other.url}/volume/v3"
     names = ("endpoint", "endpoint_override", "block_storage_endpoint", "block_store_endpoint_override")
