@@ -172,7 +172,7 @@ def test_the_page_changes_no_disk_without_a_root_disk_in_the_set_or_a_new_backup
         disks = (guest.read()["image"], guest.volumes())
         [data] = guest.volumes()
         tenant.connection.block_storage.set_volume_bootable_status(data, True)  # it must not pass for the root disk
-        tenant.run(f"cinderbank backup --server {NAME} --bank bank.yaml")
+        tenant.run(f"cinderbank backup --server {NAME} --no-root-disk --bank bank.yaml")
         assert "no root disk" in refused()
         assert guest.read()["status"] == "ACTIVE"
 

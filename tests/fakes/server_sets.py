@@ -10,6 +10,6 @@ def set_of(server):
 
 
 def without_port_security(server):
-    """Returns the description as version 0.5.0 stored its ports."""
-    ports = tuple(each.model_copy(update={"security": None}) for each in server.ports)
+    """Returns the description without what only Neutron knows, as in version 0.5.0."""
+    ports = tuple(each.model_copy(update={"security": None, "network_id": None}) for each in server.ports)
     return server.model_copy(update={"ports": ports})

@@ -41,7 +41,7 @@ def schedule_includes_root_disks_only_in_a_new_policy(site):
     for line in ("get", "get volumes", "describe policy/all"):
         assert "root disks of these servers: dns, web" in _cli(site, line)
     lists = _lists(site, POLICY)
-    assert "dns, web" in lists.notes[0] and lists.rows["policies"][0]["severity"] == "warning"
+    assert "dns, web" in lists.notes[0] and lists.rows["policies"][0]["severity"] == "bad"
     assert "suspend it" not in _cli(site, "schedule --name all --server web --yes") and _choice(site, "all") is None
     assert "suspend it" in _cli(site, "schedule --server dns --now")
     site.run(120)

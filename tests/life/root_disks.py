@@ -61,6 +61,7 @@ def a_policy_names_the_root_disks_that_it_leaves_out(site):
 
 def a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
     site.cloud.servers[site.web] = replace(site.cloud.servers[site.web], ephemeral_gib=100)
+    site.run(70)  # the list of servers is cached for a minute
     backups = _run(site)
     assert set(_reasons(backups).values()) == {"Committed"}
     ready = AnyKind(site.get(POLICY, "team", "all")).condition("Ready")

@@ -570,8 +570,6 @@ def _policy_row(item: CachedObject, now: float) -> Row:
         state, severity = "Pending" if item.ready else item.reason, "neutral"
     elif next_run < now - LATE_SECONDS:
         state, severity = "Late", "bad"
-    elif status.root_disks_left_out:
-        state, severity = "Root disks left out", "warning"
     else:
         state, severity = "Ready", "good"
     return {

@@ -177,6 +177,9 @@ def test_a_server_is_described_and_created_again(project):
     before = project.nova.describe(original, "one")
     assert [each.id for each in before.ports] == [each["id"] for each in ports]
     assert [each.dump() for each in before.ports[0].security.allowed_address_pairs] == [{"ipAddress": "192.0.2.200"}]
+    assert (before.state, before.server_groups) == ("ACTIVE", ())
+    assert [each.network_id for each in before.ports] == [each["network_id"] for each in ports]
+    assert before.ports[0].fixed_addresses == tuple(each["ip_address"] for each in ports[0]["fixed_ips"])
     project.delete(original)
 
     builder = ServerBuilder(project.connection)

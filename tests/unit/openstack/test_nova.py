@@ -100,7 +100,9 @@ def test_a_server_is_described_without_its_secrets(cloud: Cloud, nova: OpenStack
     found = nova.describe(KNOWN, "one")
     assert [each.device for each in found.volumes] == ["/dev/vda", "/dev/sdb", "/dev/vdaa", ""]
     assert [each.boot for each in found.volumes] == [True, False, False, False]
-    assert found.ports == (Port(id=OTHER, network="inner", mac_address=MAC, addresses=("10.0.0.5", "fd00::5")),)
+    addresses = ("10.0.0.5", "fd00::5")
+    port = Port(id=OTHER, network="inner", mac_address=MAC, addresses=addresses, fixed_addresses=addresses)
+    assert found.ports == (port,)
     assert found.flavor == Flavor(name="m1.small", vcpus=2, ram_mib=4096)
     assert (found.image, found.key_name, found.security_groups) == (None, "ops", ("default",))
     assert "hunter2" not in found.to_text()

@@ -73,6 +73,7 @@ def test_an_administrator_gets_a_foreign_image_by_name_only_if_it_is_offered(
     cloud.roles = ["admin"]
     image = {"id": ID, "name": "debian", "owner": "f" * 32, "visibility": visibility}
     cloud.glance("GET", "/images", Answer(body={"images": [image]}))
+    cloud.glance("GET", f"/images/{ID}", Answer(body=image))
     cloud.glance("GET", f"/images/{ID}/members/{PROJECT}", Answer(member_status, {}))
     creator = ServerCreator(connect_to())
     assert creator.find_id("image", ID) == ID

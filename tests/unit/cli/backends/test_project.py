@@ -168,10 +168,10 @@ def test_a_server_in_a_cell_that_is_down_is_named_if_it_may_be_meant(nova, run):
     assert layout(nova, plan(nova)) == "[web-0 web-root] db-0 v0"
     assert layout(nova, plan(nova, exclude=db["id"])) == "[web-0 web-root] v0"
     for words in ("'*' --dry-run", "'*' --all-volumes --dry-run", "db", "'d*'", db["id"]):
-        problems = json.loads(run(f"backup --server {words} -o json", 1).out)["problems"]
+        problems = json.loads(run(f"backup --server {words} --root-disk -o json", 1).out)["problems"]
         assert [each["name"] for each in problems] == [f"server/{db['id']}"]
     for words in ("web", f"'*' --exclude {db['id']}"):
-        assert db["id"] not in run(f"backup --server {words} --dry-run").err
+        assert db["id"] not in run(f"backup --server {words} --root-disk --dry-run").err
 
 
 def test_the_others_are_backed_up_while_a_cell_is_down(nova):

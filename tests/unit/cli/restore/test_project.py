@@ -332,7 +332,7 @@ def test_a_mistyped_map_is_reported(project):
 
 def test_an_image_replaces_the_boot_disk_only_of_a_named_server(project):
     project.add("app")
-    back_up(1, "--server app")
+    back_up(1, "--server app --no-root-disk")
     lose(project)
     project.cloud._add("images", {"name": "debian", "status": "active"})
     plan = command(f"{PLAN} --server db --image debian", 1)
