@@ -67,6 +67,7 @@ WITHOUT_RIG = {
 SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
+    "rough-store": pytest("-s", "tests/e2e/test_rough_store.py"),
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
     "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py", "tests/unit/bank/object_lock/test_active_attacker.py"),
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),

@@ -20,8 +20,9 @@ from urllib.parse import parse_qsl, quote_plus, unquote, urlsplit
 from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.http_server import LoopbackServer
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.signatures import fault_of

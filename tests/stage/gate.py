@@ -1,4 +1,4 @@
-"""A proxy in front of the S3 server that counts requests, and holds back those that a test chooses.
+"""A proxy in front of the S3 server that counts requests, and holds back or fails those that a test chooses.
 
 It forwards requests unchanged, so their signatures stay valid. A request that is held back never reaches the server.
 """
@@ -7,16 +7,24 @@ from __future__ import annotations
 
 import http.client
 import re
+import socket
+import struct
 import threading
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, unquote, urlsplit
 
 LIMIT_SECONDS = 600.0
 """The timeout is generous: it only has to detect a hang."""
+
+
+class Fault(Enum):
+    SLOW_DOWN = auto()
+    RESET = auto()
 
 
 @dataclass
@@ -64,6 +72,8 @@ class Gate:
         self.upstream = (address.hostname, address.port)
         self.answered: Counter[tuple[str, str]] = Counter()
         """Verb and key (with the bank's prefix) of each request that got a status below 300."""
+        self.fault_of: Callable[[Sequence[str]], Fault | None] = lambda keys: None
+        """Chooses the requests that fail without reaching the server."""
         self._lock = threading.Condition()
         self._holds: list[Hold] = []
         handler = type("Handler", (_Handler,), {"gate": self})
@@ -161,10 +171,27 @@ class _Handler(BaseHTTPRequestHandler):
             answer = upstream.getresponse()
             return answer, answer.read()
 
+    def _fail(self, fault: Fault) -> None:
+        if fault is Fault.RESET:
+            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            socket.close(self.connection.detach())  # the server's own `shutdown` would end it in order
+            self.close_connection = True
+            return
+        document = b"<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
+        self.send_response_only(503)
+        self.send_header("Content-Type", "application/xml")
+        self.send_header("Content-Length", str(len(document)))
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(document)
+
     def _hand_on(self) -> None:
         body_bytes = int(self.headers.get("Content-Length") or 0)
         body = self.rfile.read(body_bytes)
         verb, keys = what(self.command, self.path, body)
+        if fault := self.gate.fault_of(keys):
+            self._fail(fault)
+            return
         # If the client was killed while it sent the body, the server would wait for the rest.
         holds = self.gate.admit(verb, keys) if len(body) == body_bytes else None
         if holds is None:

@@ -282,6 +282,7 @@ class StartTransfer(Effect):
                 tags={**user_tags, **(memory.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
                 extended=self.extended,
+                no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
         return memory

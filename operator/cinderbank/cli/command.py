@@ -18,7 +18,7 @@ from typing import Any, Generic, NoReturn, TypeVar
 
 from cinderbank.cli import option_groups
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_place
-from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
+from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, TRY_AGAIN, USAGE, exit_code
 from cinderbank.cli.option_types import ClusterOptions, CommandOptions
 from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.durations import DURATION_EXAMPLES, read_duration
@@ -221,6 +221,10 @@ def run_reporting_errors(command: str, work: Callable[[], int]) -> int:
     except KeyboardInterrupt:
         print(f"cinderbank {command}: interrupted", file=sys.stderr)
         return INTERRUPTED
+    except MemoryError:
+        advice = "raise the limit of the process, such as `ulimit -d`, or lower the bank's concurrentRequests"
+        print(f"cinderbank {command}: OutOfMemory: the command has too little memory; {advice}", file=sys.stderr)
+        return TRY_AGAIN
     except BrokenPipeError:  # after `| head` a message would be noise
         return LOCAL_FILE
     except OSError as error:

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from itertools import takewhile
 
+from cinderbank.bank.store.resources import small_thread_stacks
 from cinderbank.cli import kube_context, registry
 from cinderbank.cli.command import DRY_RUN, build_parser, options_of, parse, run_reporting_errors
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.help_cache import cached_help
+from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.output import streams
 from cinderbank.cli.output.sanitize import filter_output
+from cinderbank.cli.patience import wait_for_stores
 from cinderbank.cli.suggestions import complete_commands
 
 
@@ -51,10 +55,17 @@ def _parse_and_run(line: registry.CommandLine) -> int:
         nonlocal arguments  # the check can make --bank explicit, which suggested commands need too
         with kube_context.command_scope(has_plan=DRY_RUN in options_of(command)):
             arguments = arguments.checked()
-            return command.run(arguments)
+            with _waiting(line.name, arguments), small_thread_stacks():
+                return command.run(arguments)
 
     with filter_output(lambda text: complete_commands(text, arguments)):
         return run_reporting_errors(line.name, check_and_run)
+
+
+def _waiting(name: str, arguments: CommandOptions) -> AbstractContextManager[None]:
+    if name in registry.DO_NOT_WAIT:
+        return nullcontext()
+    return wait_for_stores(getattr(arguments, "timeout", None))  # many commands have no --timeout
 
 
 def _refuse_unknown_command(group: str, word: str) -> int:

@@ -23,7 +23,7 @@ from typing import NoReturn
 from cinderbank.address_filter import deny_networks
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.store.resources import extra_budget_bytes, set_budget
+from cinderbank.bank.store.resources import STACK_BYTES, extra_budget_bytes, set_budget
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.option_types import CommandOptions
 from cinderbank.cli.registry import fast_imports
@@ -41,6 +41,7 @@ from cinderbank.jobs.job import (
     write_event,
 )
 from cinderbank.jobs.memory_budget import read_budget_bytes
+from cinderbank.jobs.outages import outages_of_transfer
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
@@ -56,6 +57,7 @@ from cinderbank.ports.jobs import (
 from cinderbank.process import secret_files
 from cinderbank.stores import opening
 from cinderbank.stores.config import BankConfig
+from cinderbank.stores.patience import PATIENCE_SECONDS, Patience
 from cinderbank.stores.s3.credential_renewal import Renewal
 from cinderbank.stores.s3.signed_http import S3Location
 from cinderbank.transfer.backup import run_backup
@@ -67,6 +69,9 @@ from cinderbank.transfer.update import run_update
 log = logging.getLogger(__name__)
 
 OK, REFUSED, TRY_AGAIN, TERMINATED = 0, 65, 75, 130
+
+GiveUp = Callable[[CinderbankError], None]
+"""Ends the process with this error, from any thread."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -102,10 +107,19 @@ def job(arguments: JobOptions) -> NoReturn:
         signal.signal(number, lambda *_: os._exit(TERMINATED))
     if arguments.until_stdin_closes:
         threading.Thread(target=_exit_when_stdin_closes, name="stdin", daemon=True).start()
-    outcome = _run_job_file(arguments.file)
+    exit_with = partial(_exit_with, arguments.result)
+    exit_with(_run_job_file(arguments.file, lambda error: exit_with(_failure_of(error))))
+
+
+_exiting = threading.Lock()
+
+
+def _exit_with(result_file: Path | None, outcome: Result | JobFailed) -> NoReturn:
+    """Report the outcome and end the process. If two threads call it, only the first reports."""
+    _exiting.acquire()
     write_event(outcome)
-    if arguments.result is not None:
-        arguments.result.write_bytes(termination_message(outcome))
+    if result_file is not None:
+        result_file.write_bytes(termination_message(outcome))
     sys.stderr.flush()
     # The clean-up of the interpreter takes 0.2 s, and everything is closed and written already.
     if isinstance(outcome, JobFailed):
@@ -119,15 +133,18 @@ def _exit_when_stdin_closes() -> None:
     os._exit(TERMINATED)
 
 
-def _run_job_file(file: Path) -> Result | JobFailed:
+def _failure_of(error: CinderbankError) -> JobFailed:
+    return JobFailed(error.reason, error.message[:MAX_MESSAGE_CHARACTERS], isinstance(error, Retryable))
+
+
+def _run_job_file(file: Path, give_up: GiveUp) -> Result | JobFailed:
     """Run the job; never raises, so that the operator gets every error as an event."""
     try:
         job = load_job(file)
         _limit_resources(job)
-        return run_job(job, file)
+        return run_job(job, file, give_up)
     except CinderbankError as error:
-        message = error.message[:MAX_MESSAGE_CHARACTERS]
-        return JobFailed(error.reason, message, isinstance(error, Retryable))
+        return _failure_of(error)
     except MemoryError:
         return JobFailed("OutOfMemory", "the job has too little memory", retryable=True)
     except Exception as error:  # noqa: BLE001
@@ -149,8 +166,6 @@ BUFFERED_CHUNKS = 32
 """The default limit is raised by the size of this many chunks."""
 _RESERVED_PER_USED_BYTE = 1.6
 """A larger budget raises the limit in the proportion that the defaults have."""
-STACK_BYTES = 1 << 20
-"""With the default of 8 MiB, the threads for many chunks in flight would use up the memory limit."""
 
 
 def _limit_resources(job: Job) -> None:
@@ -178,16 +193,17 @@ def _exit_on_timeout(seconds: float) -> None:
     os._exit(TRY_AGAIN)
 
 
-def run_job(job: Job, file: Path | None = None) -> Result | JobFailed:
+def run_job(job: Job, file: Path | None = None, give_up: GiveUp = lambda error: None) -> Result | JobFailed:
     """Run the job and write its progress. S3 keys that are refused are read again from `file`. Raises CinderbankError.
     Each kind of job imports only what it needs, which halves the start-up time and the memory of a process."""
     deny_networks(job.access.denied_networks)
+    patience = Patience(PATIENCE_SECONDS, partial(log.warning, "%s"))
     with ExitStack() as stack:
 
         def open_bank(index: int, limited: bool = False) -> StoredBank:
             access = job.access
             renewal = Renewal(partial(load_credentials, file, access, index), access.renewal_seconds) if file else None
-            return _open_bank(access.banks[index], stack, renewal, limited=limited)
+            return _open_bank(access.banks[index], stack, renewal, patience, limited=limited)
 
         match job.request:
             case CheckRequest() as request:
@@ -199,14 +215,15 @@ def run_job(job: Job, file: Path | None = None) -> Result | JobFailed:
 
                 return run_gc(request, open_bank(0))
             case request:
-                return _run_transfer(request, job.access, stack, partial(open_bank, limited=True))
+                meter = ProgressMeter((job_volume(request) or request).size_bytes, write_event)
+                with outages_of_transfer(patience, meter, request.no_progress_seconds, give_up):
+                    return _run_transfer(request, job.access, stack, partial(open_bank, limited=True), meter)
 
 
 def _run_transfer(
-    request: Transfer, access: JobAccess, stack: ExitStack, open_bank: Callable[[int], StoredBank]
+    request: Transfer, access: JobAccess, stack: ExitStack, open_bank: Callable[[int], StoredBank], meter: ProgressMeter
 ) -> TransferSucceeded:
     volume = job_volume(request)
-    meter = ProgressMeter((volume or request).size_bytes, write_event)
     if isinstance(request, CopyTransfer):
         if access.target is None:
             raise _missing_field_error("target")
@@ -251,11 +268,13 @@ def _missing_field_error(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 
-def _open_bank(config: BankConfig, stack: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
+def _open_bank(
+    config: BankConfig, stack: ExitStack, renewal: Renewal | None, patience: Patience, *, limited: bool
+) -> StoredBank:
     """Open a bank; it is closed with `stack`. Only transfers are `limited` by the bandwidth of the bank."""
     if not limited:
         config = replace(config, bandwidth_bytes_per_second=None)
     if config.authorities is not None and isinstance(config.location, S3Location):
         folder = stack.enter_context(secret_files({"ca.pem": config.authorities}))
         config = replace(config, location=replace(config.location, ca_file=str(folder / "ca.pem")))
-    return opening.open_bank(config, stack.enter_context(closing(opening.open_store(config, renewal))))
+    return opening.open_bank(config, stack.enter_context(closing(opening.open_store(config, renewal, patience))))

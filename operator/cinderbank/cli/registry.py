@@ -94,6 +94,9 @@ COMMANDS = {name: command for section in SECTIONS.values() for name, command in 
 SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
+DO_NOT_WAIT = frozenset({"doctor", "support-bundle", "init", "ui"})
+"""Commands that report an outage of the store instead of waiting for its end."""
+
 NEED_STDOUT = frozenset({"logs", "ui", "files list", "bank list", "bank serve"})
 """Long-running commands that are useless without a reader. Only these exit when stdout or the terminal is lost."""
 

@@ -28,6 +28,9 @@ from cinderbank.ports.visibility import Visibility
 IMAGE_UNPROVEN = "ImageUnproven"
 """Reason: it is not certain that an image has the bytes of its volume (backup/image_proof.py)."""
 
+NO_PROGRESS_SECONDS = 900.0
+"""By default, a transfer without progress is stopped after this time. Its job must give up on an outage earlier."""
+
 
 @dataclass(frozen=True, slots=True)
 class ExtendedDisk:
@@ -57,6 +60,7 @@ class BackupTransfer:
     server: str | None = None
     kind: Literal["backup"] = "backup"
     extended: ExtendedDisk | None = None
+    no_progress_seconds: float = NO_PROGRESS_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +75,7 @@ class RestoreTransfer:
     salvage: bool = False
     """Write zeros for data that the bank has lost, instead of failing."""
     kind: Literal["restore"] = "restore"
+    no_progress_seconds: float = NO_PROGRESS_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +97,7 @@ class UpdateTransfer:
     sample: int | None = None
     """Selects the sample of unchanged chunks that is compared. None disables sampling."""
     kind: Literal["update"] = "update"
+    no_progress_seconds: float = NO_PROGRESS_SECONDS
 
     @property
     def size_bytes(self) -> int:
@@ -109,6 +115,7 @@ class CompareTransfer:
     volume_bytes: int
     """Size of the scratch volume, which the image's disk must have. Data beyond the backup's end is not compared."""
     kind: Literal["compare"] = "compare"
+    no_progress_seconds: float = NO_PROGRESS_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +132,7 @@ class CopyTransfer:
     allow_plain: bool = False
     """True if an encrypted backup may be written into a bank that does not encrypt."""
     kind: Literal["copy"] = "copy"
+    no_progress_seconds: float = NO_PROGRESS_SECONDS
 
 
 Transfer = BackupTransfer | RestoreTransfer | UpdateTransfer | CompareTransfer | CopyTransfer

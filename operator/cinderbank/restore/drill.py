@@ -46,6 +46,7 @@ class StartComparison(Effect):
                 target=self.target,
                 size_bytes=required(memory.size_bytes),
                 volume_bytes=self.disk_bytes or scratch_bytes(memory),
+                no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
         return memory

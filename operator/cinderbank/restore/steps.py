@@ -442,6 +442,7 @@ class StartTransfer(Effect):
                 target=self.target,
                 size_bytes=required(memory.size_bytes),
                 salvage=self.salvage,
+                no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
         return memory

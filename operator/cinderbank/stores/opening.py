@@ -8,6 +8,7 @@ from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.patience import Patience
 from cinderbank.stores.s3.bandwidth import Bandwidth
 from cinderbank.stores.s3.credential_renewal import Renewal
 from cinderbank.stores.s3.store import S3Store
@@ -15,8 +16,9 @@ from cinderbank.stores.s3.store import S3Store
 Store = S3Store | FilesystemStore
 
 
-def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
-    """Return the store, which the caller closes. `renewal` replaces refused S3 keys. Raises InvalidSpec."""
+def open_store(config: BankConfig, renewal: Renewal | None = None, patience: Patience | None = None) -> Store:
+    """Return the store, which the caller closes. `renewal` replaces refused S3 keys, and `patience` waits out an outage
+    of S3. Raises InvalidSpec."""
     if isinstance(config.location, Directory):
         return FilesystemStore(config.location.path, config.concurrent_requests)
     if config.credentials is None:
@@ -28,6 +30,7 @@ def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
         bandwidth=Bandwidth(limit) if limit is not None else None,
         limiter=RequestLimiter(config.concurrent_requests, limit),
         renewal=renewal,
+        patience=patience,
     )
 
 

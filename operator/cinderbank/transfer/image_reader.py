@@ -24,6 +24,10 @@ from cinderbank.facts import ImageFacts
 from cinderbank.ports.cloud import ImageData
 
 
+class ImageEndedEarly(DataCorrupt):
+    """The download ended without an error, but before the end of the image."""
+
+
 class DataExtent(NamedTuple):
     """A piece of a volume, from byte `offset`. Extents ascend and never overlap; all bytes outside them are zeros."""
 
@@ -107,7 +111,7 @@ def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[DataExtent
         yield DataExtent(total, block)
         total += len(block)
     if total != size_bytes:
-        raise DataCorrupt(f"the image ended after {total} of {size_bytes} bytes")
+        raise ImageEndedEarly(f"the image ended after {total} of {size_bytes} bytes")
 
 
 AnyBuffer = TypeVar("AnyBuffer", bytes, Buffer)
@@ -248,7 +252,8 @@ def _require_length(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buff
         if len(block):
             yield block
     if received < total_bytes:
-        raise _corrupt_error(f"it ended after {received} of {total_bytes} bytes")
+        error = _corrupt_error(f"it ended after {received} of {total_bytes} bytes")
+        raise ImageEndedEarly(error.message, reason=error.reason)
 
 
 def _read_until(blocks: Iterator[Buffer], buffer: bytearray, length: int) -> bytearray:

@@ -64,6 +64,8 @@ class ProgressMeter:
         self._read: int | None = None
         self._samples: list[Sample] = []
         self._emitted_at = clock()
+        self._furthest_bytes = 0
+        self._advanced_at = clock()
 
     def add(self, processed: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
         with self._lock:
@@ -75,9 +77,16 @@ class ProgressMeter:
             if self._samples and now - self._emitted_at < PROGRESS_INTERVAL_SECONDS:
                 return
             self._emitted_at = now
+            if self._processed > self._furthest_bytes:
+                self._furthest_bytes = self._processed
+                self._advanced_at = now
             progress = self._progress_at(now)
             self._add_sample((now, self._processed))
         self._emit(progress)
+
+    def stalled_seconds(self) -> float:
+        """Return the time since it has last emitted more bytes than ever before, as timeouts.noProgress counts it."""
+        return self._clock() - self._advanced_at
 
     def add_read(self, count: int) -> None:
         """Count bytes that were read from the source, for a transport that can skip some."""

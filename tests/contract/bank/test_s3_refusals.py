@@ -11,8 +11,9 @@ import pytest
 
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import AuthRefused, CinderbankError, Unavailable
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import bank_on
 
 IMPATIENT = Retries(tries=2, sleep=lambda seconds: None)

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.stores.s3.store import Retries
+from cinderbank.stores.s3.retries import Retries
 from tests.fakes.s3_server import S3Server, serving
 from tests.fakes.small_cloud import RestoringCloud
 
@@ -37,7 +37,8 @@ def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def short_back_off(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A command tries a failed S3 request as often as ever, but pauses for milliseconds."""
+    """A command tries a failed S3 request five times, with pauses of milliseconds, and waits for no outage."""
+    monkeypatch.setattr("cinderbank.cli.patience.PATIENCE_SECONDS", 0)
     monkeypatch.setattr("cinderbank.stores.s3.store.Retries", partial(Retries, base_seconds=0.001))
 
 

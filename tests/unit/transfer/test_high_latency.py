@@ -23,7 +23,8 @@ from cinderbank.cli.output.destination import Destination
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.retries import Retries
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.pipeline import MAX_CHUNKS_IN_FLIGHT, limits_for

@@ -21,8 +21,9 @@ from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.stores.config import BankConfig
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.transfer.image_reader import DataExtent, split_into_chunks
 from cinderbank.transfer.pipeline import Pipeline, TransferLimits
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, backup_transfer, sample

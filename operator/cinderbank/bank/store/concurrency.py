@@ -2,7 +2,7 @@
 `bank.store.limiter` and `bank.store.parallel` act on both.
 
     throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
-    the store   SlowDown halves the requests
+    the store   SlowDown, a connection reset or a time-out halves the requests
     the user    concurrentRequests and the bandwidth
     memory      `bank.store.resources`
 """
@@ -29,7 +29,8 @@ USAGE_DECAY_SECONDS = 5.0
 HEADROOM_FACTOR = 1.5
 """Extra chunks for each request of the recent mean, because responses arrive in bursts and out of order."""
 
-MIN_REQUESTS = 2
+MIN_REQUESTS = 1
+MIN_DOWNLOADS = 2
 RECOVERY_SECONDS = 5.0
 """After each such period without SlowDown a quarter more requests are allowed, and at least one."""
 
@@ -86,16 +87,16 @@ def record_success(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> 
 
 
 def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
-    """Halve the limit after a SlowDown response to one of `at_once` requests, unless it began before the last halving.
+    """Halve the limit after a sign of overload to one of `at_once` requests, unless it began before the last halving.
     Its retry counts again, so the five tries of one request can get from `MAX_POOL_CHUNKS` to four."""
     if began_at < pace.halved_at:
         return pace
-    return pace._replace(allowed=max(min(MIN_REQUESTS, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)
+    return pace._replace(allowed=max(MIN_REQUESTS, min(pace.allowed, at_once) // 2), halved_at=now)
 
 
 def max_downloads(state: ConcurrencyState, chunk_bytes: int) -> int:
     """Return how many chunks may be read at once. `may_begin` cannot limit their bytes, which it does not know."""
-    return max(MIN_REQUESTS, int(_max_bytes_in_flight(state) // chunk_bytes))
+    return max(MIN_DOWNLOADS, int(_max_bytes_in_flight(state) // chunk_bytes))
 
 
 def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:

@@ -137,6 +137,10 @@ class ObjectStore(Protocol):
         """Return the store's time without writing to it; None if it does not tell."""
         return None
 
+    def waited_seconds(self) -> float:
+        """Return how long this command or job has waited for outages so far. Time limits are extended by that."""
+        return 0.0
+
     def with_short_retries(self) -> ObjectStore:
         """Return the same store for requests that may fail: it gives up sooner, if it retries at all."""
         return self
@@ -242,7 +246,8 @@ class TimedStore(ObjectStore):
         self._ends_at = now() + timedelta(seconds=seconds)
 
     def _check_deadline(self) -> None:
-        if self._now() >= self._ends_at:
+        overdue_seconds = (self._now() - self._ends_at).total_seconds()
+        if overdue_seconds >= 0 and overdue_seconds >= self._store.waited_seconds():
             raise OutOfTime(
                 f"the bank at {self._store.where()} could not be read within {self._seconds:.0f} s: the store is slow,"
                 " or the bank holds very many objects"
@@ -250,6 +255,9 @@ class TimedStore(ObjectStore):
 
     def where(self) -> str:
         return self._store.where()
+
+    def waited_seconds(self) -> float:
+        return self._store.waited_seconds()
 
     def has_stale_listings(self) -> bool:
         return self._store.has_stale_listings()

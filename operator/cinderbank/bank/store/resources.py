@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from math import ceil, inf
 from pathlib import Path
@@ -18,8 +21,20 @@ _MIN_BUFFER_BYTES = 96 << 20
 _FRAGMENTATION_FACTOR = 1.5
 _MAX_THREADS = 256
 """With any budget. A copy then stays below the common limit of 1024 open files."""
+STACK_BYTES = 1 << 20
+"""With the default of 8 MiB, the threads for many chunks in flight would use up a limit such as `ulimit -d`."""
 
 _budget_bytes = DEFAULT_BUDGET_BYTES
+
+
+@contextmanager
+def small_thread_stacks() -> Iterator[None]:
+    """The threads that start during the block get stacks of `STACK_BYTES`."""
+    previous = threading.stack_size(STACK_BYTES)
+    try:
+        yield
+    finally:
+        threading.stack_size(previous)
 
 
 def set_budget(size_bytes: int) -> None:

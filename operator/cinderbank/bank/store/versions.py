@@ -205,6 +205,9 @@ class ForwardingStore(ObjectStore):
     def where(self) -> str:
         return self.inner.where()
 
+    def waited_seconds(self) -> float:
+        return self.inner.waited_seconds()
+
     def has_stale_listings(self) -> bool:
         return self.inner.has_stale_listings()
 

@@ -36,6 +36,7 @@ from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import BUG, FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.option_types import first_given
 from cinderbank.cli.output.formats import say
+from cinderbank.cli.patience import current_patience
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_bank
@@ -416,7 +417,8 @@ def _run_with_progress(site: Site, runs: Sequence[FileRecords], seconds: float) 
 
     previous_handler = signal.signal(signal.SIGINT, interrupt)
     try:
-        with closing(reconcile_runs(site, runs, MAX_PARALLEL_RUNS)) as pauses:
+        # The loop repeats a failed step itself. A request that waited would block the other runs, and a cancel.
+        with current_patience().suspended(), closing(reconcile_runs(site, runs, MAX_PARALLEL_RUNS)) as pauses:
             for _ in pauses:
                 if is_interrupted and not is_canceled:
                     for run in runs:

@@ -35,6 +35,7 @@ from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, parse_url_fields, 
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, parse_path_or_url
 from cinderbank.cli.bank_config.warnings import new_bank_warning
 from cinderbank.cli.output.formats import camel_case, say
+from cinderbank.cli.patience import current_patience
 from cinderbank.client.times import parse_exact_time
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
@@ -42,6 +43,7 @@ from cinderbank.stores import directories, opening
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
+from cinderbank.stores.patience import Patience
 from cinderbank.stores.s3.credential_renewal import Renewal
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
@@ -121,6 +123,8 @@ class BankFile(BaseModel):
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
     _origin: str = PrivateAttr(default="bank configuration file")
     _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
+    _patience: Patience = PrivateAttr(default_factory=current_patience)
+    """Taken when the file is read, because another thread may open the store."""
 
     @model_validator(mode="before")
     @classmethod
@@ -325,7 +329,8 @@ class BankFile(BaseModel):
         """Open the bank's store, which reloads rejected S3 credentials. Raises InvalidSpec (CredentialsMissing)."""
         if self._source:
             directories.remember_config(self._source)
-        return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._load_credentials))
+        renewal = Renewal(self._reread or self._load_credentials)
+        return opening.open_store(self._config(with_credentials=True), renewal, self._patience)
 
     def for_job(self, bank: StoredBank) -> BankConfig:
         """Return what a job needs to open `bank`, which is the bank of this file."""

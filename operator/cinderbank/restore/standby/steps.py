@@ -78,6 +78,7 @@ class StartUpdate(Effect):
                 stamp=base.stamp if base else "",
                 is_untouched=required(memory.standby).has_base,
                 sample=self.offer.lease if o.request.standby is StandbyMode.UPDATE else None,
+                no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
         return memory

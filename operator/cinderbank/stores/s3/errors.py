@@ -7,8 +7,10 @@ statuses and our own words, because texts of the HTTP client or of a store may r
 
 from __future__ import annotations
 
+import errno
 import re
 import ssl
+from collections.abc import Iterator
 from dataclasses import KW_ONLY, dataclass, field
 
 import urllib3.exceptions as http
@@ -325,6 +327,17 @@ class S3Problem(Exception):
     """True when a retry within seconds does not help, whatever `refusal` says."""
     is_about_checksum: bool = False
     """True when the store may want a checksum of the body, or another kind of one. There is no code for that."""
+    is_network_failure: bool = False
+
+    @property
+    def may_be_overload(self) -> bool:
+        """True when fewer requests at once may help. A proxy that limits connections resets, refuses or ignores them."""
+        return self.refusal is SLOW_DOWN or self.is_network_failure
+
+    @property
+    def cause(self) -> str:
+        """The message without its advice."""
+        return self.text.partition("; ")[0]
 
     @property
     def try_again(self) -> bool:
@@ -403,34 +416,38 @@ def problem_of_exception(error: Exception) -> S3Problem | None:
         return error
     if not isinstance(error, http.HTTPError | OSError):
         return None
-    certificate = _certificate_error(error)
+    certificate = next((each for each in _causes(error) if isinstance(each, ssl.SSLCertVerificationError)), None)
     if certificate is not None:
         return S3Problem.final(
             f"its TLS certificate is not trusted ({certificate.verify_message}); name a Secret with the "
             "CA in the bank's caSecretRef, which the option --ca-file of init sets"
         )
+    if isinstance(error, AddressDenied):
+        return S3Problem.final(error.text)
+    return S3Problem(OUTAGE, _describe_network_failure(error), is_network_failure=True)
+
+
+def _describe_network_failure(error: Exception) -> str:
+    if any(isinstance(each, OSError) and each.errno in (errno.EMFILE, errno.ENFILE) for each in _causes(error)):
+        return "no connection, because too many files are open; raise `ulimit -n`, or lower concurrentRequests"
     if isinstance(error, http.ProxyError):
         refused = _TUNNEL.search(str(error.original_error))
         cause = f"returned HTTP {refused.group(1)}" if refused else "cannot be reached"
-        return S3Problem.retryable(
-            f"the proxy of HTTP_PROXY or HTTPS_PROXY {cause}; correct it, or name the store in NO_PROXY"
-        )
+        return f"the proxy of HTTP_PROXY or HTTPS_PROXY {cause}; correct it, or name the store in NO_PROXY"
     if isinstance(error, http.SSLError | ssl.SSLError):
-        return S3Problem.retryable("TLS failed; does the endpoint speak https on this port?")
-    if isinstance(error, AddressDenied):
-        return S3Problem.final(error.text)
+        return "TLS failed; does the endpoint speak https on this port?"
     if isinstance(error, http.ConnectTimeoutError | http.NewConnectionError):
-        return S3Problem.retryable("no connection (refused, unknown host or timed out)")
+        return "no connection (refused, unknown host or timed out)"
     if isinstance(error, http.TimeoutError):
-        return S3Problem.retryable("no response in time")
-    return S3Problem.retryable(f"the connection was interrupted ({type(error).__name__})")
+        return "no response in time"
+    return f"the connection was interrupted ({type(error).__name__})"
 
 
-def _certificate_error(error: BaseException | None) -> ssl.SSLCertVerificationError | None:
-    """Return the certificate error in the chain of causes, if any; urllib3 keeps it in args or __cause__."""
+def _causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yield the error and the chain of its causes; urllib3 keeps them in args or __cause__."""
     for _ in range(8):
-        if error is None or isinstance(error, ssl.SSLCertVerificationError):
-            return error
+        if error is None:
+            return
+        yield error
         inner = [arg for arg in error.args if isinstance(arg, BaseException)]
         error = inner[0] if inner else (error.__cause__ or error.__context__)
-    return None

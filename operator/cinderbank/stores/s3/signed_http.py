@@ -36,6 +36,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
+from cinderbank.stores.s3.connections import Connections
 from cinderbank.stores.s3.errors import S3Problem, problem_of_response
 from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
 from cinderbank.text_files import read_pem
@@ -290,6 +291,7 @@ UNSIGNED = "UNSIGNED-PAYLOAD"
 LARGE_BODY_BYTES = 512 << 10
 """No known proxy refuses smaller bodies."""
 PROBE_SECONDS = 5.0
+HURRIED_SECONDS = 3.0
 _REMOVED_BY_PROXIES = ("Expect", "Range")
 """These are not signed. Expect is meant for the next hop, and a caching proxy fetches the whole object instead of a range."""
 
@@ -302,8 +304,9 @@ class S3Requests:
         location: S3Location,
         credentials: S3Credentials | Callable[[], S3Credentials],
         bandwidth: Bandwidth | None,
+        is_hurried: Callable[[], bool] = lambda: False,
     ) -> None:
-        """If `credentials` is a function, call it for each request. Raises InvalidSpec for an invalid location."""
+        """If `credentials` is a function, call it for each request. While `is_hurried`, the time-out is short. Raises InvalidSpec for an invalid location."""
         location.check()
         self._location = location
         region = location.first_region
@@ -311,7 +314,13 @@ class S3Requests:
         """One tuple, so that both change together while another thread may be signing a request."""
         self._credentials = credentials
         self._bandwidth = bandwidth
+        self._is_hurried = is_hurried
         self._pool = create_pool(location)
+        self._connections = Connections(self._pool)
+
+    def abort(self) -> None:
+        """Make the requests in flight fail at once. Later ones use new connections."""
+        self._connections.shut_down()
 
     def close(self) -> None:
         self._pool.clear()
@@ -352,6 +361,8 @@ class S3Requests:
             headers.setdefault("Content-Length", str(body_bytes(body)))
             sent = body if isinstance(body, tuple) else (body,)
             sent = split_body(sent, SEND_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
+        if self._is_hurried():
+            wait = HURRIED_SECONDS
         # urllib3 passes each piece to the socket unchanged, whatever its annotation says.
         pieces = cast("Iterable[bytes] | None", sent)
         return self._pool.urlopen(

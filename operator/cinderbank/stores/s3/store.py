@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import copy
 import math
-import random
 import re
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from operator import attrgetter
@@ -30,6 +29,7 @@ from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, Out
 from cinderbank.bank.store.limiter import RequestLimiter, RequestOutcome
 from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version, VersionedStore
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
+from cinderbank.stores.patience import Outage, Patience
 from cinderbank.stores.s3.bandwidth import PIECE_BYTES, Bandwidth
 from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, KeyProvider, Renewal, StoredKeys
 from cinderbank.stores.s3.errors import (
@@ -37,7 +37,6 @@ from cinderbank.stores.s3.errors import (
     LOCKED,
     NO_FEATURE,
     NO_PERMISSION,
-    SLOW_DOWN,
     UNKNOWN,
     S3Problem,
     problem_of_code,
@@ -45,6 +44,7 @@ from cinderbank.stores.s3.errors import (
     problem_of_response,
 )
 from cinderbank.stores.s3.put_headers import Checksum, lock_headers
+from cinderbank.stores.s3.retries import SHORT_TRIES, Retries, Tries
 from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, read_problem
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
 from cinderbank.stores.s3.xml_documents import (
@@ -70,23 +70,6 @@ SWIFT_TRANSACTION_ID = re.compile(r"tx[0-9a-f]{21}-[0-9a-f]{10}")
 NOT_LOCKED_CODES = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
-@dataclass(frozen=True, slots=True)
-class Retries:
-    """How often a request is retried, with exponential backoff and jitter."""
-
-    tries: int = 5
-    base_seconds: float = 0.2
-    cap_seconds: float = 20.0
-    sleep: Callable[[float], None] = time.sleep
-    jitter: Callable[[float, float], float] = random.uniform
-
-    def pause(self, attempt: int) -> None:
-        """Wait after this attempt: 1, 2, ..."""
-        highest = min(self.cap_seconds, self.base_seconds * 2.0 ** (attempt + 1))
-        self.sleep(self.jitter(self.base_seconds, highest))
-
-
-SHORT_TRIES = 2
 MAX_PARALLEL_DELETES = 8
 SMALL_BATCH = 50
 """The number of objects in a bulk delete after one has timed out. Swift deletes two at a time, and responds at the end."""
@@ -109,19 +92,24 @@ class S3Store(VersionedStore):
         listing_seconds: float = math.inf,
         limiter: RequestLimiter | None = None,
         renewal: Renewal | None = None,
+        patience: Patience | None = None,
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
         `bandwidth` limits the transfer of objects; listings and short responses are not counted. A listing that takes
         longer than `listing_seconds` raises OutOfTime, because a faulty store can list without an end. `limiter` applies to
-        all requests. With `renewal`, a request whose keys are refused is repeated if their source has other ones.
+        all requests. With `renewal`, a request whose keys are refused is repeated if their source has other ones. Without
+        `patience`, an outage is not waited out.
         """
         self._keys: KeyProvider = (
             AssumedKeys(credentials, location)
             if isinstance(credentials, WebIdentity)
             else StoredKeys(credentials, renewal)
         )
-        self._http = S3Requests(location, self._keys.current, bandwidth)
+        self._patience = patience or Patience(0)
+        self._http = S3Requests(location, self._keys.current, bandwidth, self._patience.has_given_up)
+        if patience is not None:
+            patience.aborts.append(self._http.abort)
         self._location = location
         self._source = credentials.source
         self._root = f"{location.folder}/" if location.folder else ""
@@ -142,6 +130,8 @@ class S3Store(VersionedStore):
         self._listed_at: datetime | None = None
 
     def close(self) -> None:
+        with suppress(ValueError):  # it has no patience of a caller, or is closed twice
+            self._patience.aborts.remove(self._http.abort)
         self._http.close()
         self._keys.close()
 
@@ -153,7 +143,11 @@ class S3Store(VersionedStore):
         """Return a view that repeats a request only once. It shares the connections and limits, so do not close it."""
         view = copy.copy(self)
         view._retries = replace(self._retries, tries=min(self._retries.tries, SHORT_TRIES))
+        view._patience = Patience(0)
         return view
+
+    def waited_seconds(self) -> float:
+        return self._patience.waited_seconds
 
     def has_stale_listings(self) -> bool:
         """Return the location's setting, or else whether the store is Swift. Sends a LIST if none was sent yet."""
@@ -560,14 +554,18 @@ class S3Store(VersionedStore):
     def _retry(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Return the result of `call`, which must be safe to repeat. Retry temporary failures, and renew refused keys.
         Raises the last problem as a CinderbankError."""
-        attempt, renewals = 1, 0
+        tries = Tries(self._retries, self._patience, self._location.endpoint_url)
+        renewals = 0
         while True:
-            keys, region = None, self._http.region
+            keys = None
+            region = self._http.region
             with self.limiter.request(sent_bytes) if self.limiter else nullcontext(RequestOutcome()) as outcome:
+                tries.raise_if_abandoned()
                 try:
                     keys = self._keys.current()
                     found = call()
                     self._keys.worked(keys)
+                    tries.record_success()
                     outcome.received_bytes = len(found) if isinstance(found, bytes) else 0
                     return found
                 except CinderbankError:
@@ -576,19 +574,20 @@ class S3Store(VersionedStore):
                     problem = problem_of_exception(error)
                     if problem is None:
                         raise
-                    if problem.refusal is SLOW_DOWN:
-                        outcome.is_slow_down = True
+                    outcome.is_slow_down = problem.may_be_overload
             self._http.learnt_region(problem.region)
-            may_work = problem.try_again or self._http.region != region  # another thread may have learnt it first
-            if may_work and attempt != self._retries.tries:
-                self._retries.pause(attempt)
-                attempt += 1
+            failure = problem.to_domain(verb, key, self.where(), self._source)
+            if problem.try_again:
+                outage = Outage(f"bank {self.where()}: {problem.cause}", failure)
+                if tries.wait_out(outage, is_from_store=bool(problem.code)):
+                    continue
+            elif self._http.region != region and tries.pause():  # another thread may have learnt it first
                 continue
             # Some stores respond to an expired token with AccessDenied.
             is_about_keys = problem.refusal in (BAD_CREDENTIALS, NO_PERMISSION) and renewals < MAX_RENEWALS
             if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is BAD_CREDENTIALS)):
                 # No `from`: an exception of the HTTP client may hold what was sent.
-                raise problem.to_domain(verb, key, self.where(), self._source) from None
+                raise failure from None
             renewals += 1
 
 

@@ -115,7 +115,7 @@ def test_requests_that_were_sent_together_halve_once_and_each_retry_again() -> N
     for retry in range(2, 8):
         known = concurrency.record_slow_down(known, retry + 0.1, retry, known.allowed)
         seen.append(known.allowed)
-    assert seen == [32, 16, 8, 4, 2, 2, 2]
+    assert seen == [32, 16, 8, 4, 2, 1, 1]
 
 
 def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None:

@@ -33,7 +33,7 @@ def test_after_a_refusal_the_limit_grows_by_one_to_what_it_was() -> None:
         with limiter.request():
             pass
         seen.append(limiter.pace.allowed)
-    assert seen == [2, 3, 3, 4, 4, 4, 4, 4]
+    assert seen == [1, 2, 2, 3, 3, 4, 4, 4]
 
 
 def test_a_refusal_never_adds_a_slot() -> None:

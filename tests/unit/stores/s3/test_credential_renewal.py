@@ -15,8 +15,9 @@ from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSp
 from cinderbank.logs import redact
 from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, Renewal
 from cinderbank.stores.s3.errors import S3Problem
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
 from tests.fakes.s3_server import Answer, error, on, serving
 from tests.fakes.sts import ROLE, Expiring, Sts, signer

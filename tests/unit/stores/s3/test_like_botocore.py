@@ -18,8 +18,9 @@ from botocore.loaders import create_loader
 from cinderbank.bank.store.versions import LockMode, LockRetention, Version
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.user_credentials import find_keys, user_web_identity
 from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, Answer, error, serving

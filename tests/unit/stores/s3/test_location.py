@@ -7,8 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.errors import InvalidSpec
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Location
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, Answer, Request, S3Server, error, on, serving
 
 SECRET = CREDENTIALS.secret_key

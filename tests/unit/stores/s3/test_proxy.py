@@ -9,8 +9,9 @@ import pytest
 import requests
 
 from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import Proxy, S3Location, proxy_for
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, on, page, serving
 
 PROXY = "http://proxy.example.org:3128"

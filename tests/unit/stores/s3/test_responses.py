@@ -8,8 +8,9 @@ from itertools import count
 import pytest
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Unavailable
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.xml_documents import MAX_DOCUMENT_BYTES
 from tests.fakes.s3_server import CREDENTIALS, Answer, Request, S3Server, error, on, page, serving
 

@@ -16,8 +16,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable, Unsupported
+from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import create_pool
-from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, body_limit, serving
 
 
