@@ -137,6 +137,8 @@ class ImageFacts:
     """Property cinder_encryption_key_id: id of the secret that decrypts the image's data."""
     owns_key: bool = False
     """True if Glance should delete that secret together with the image (policy on_image_deletion)."""
+    is_importing: bool = False
+    """True if Nova or Cinder has handed over the location of the data, and Glance has yet to activate the image."""
     min_disk_gib: int = field(default=0, compare=False)
     properties: Mapping[str, str] = field(default_factory=dict, compare=False)
     """The custom properties and min_ram. Read only for an image of a server."""

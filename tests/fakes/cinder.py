@@ -321,10 +321,18 @@ class FakeCinder:
             cloud.images[image.id] = image
             done = cloud.after(cloud.upload_seconds)
             becomes = cloud.becomes("image", "active") if made else "gone"
+            if disk_format == "raw" and becomes == "active":
+                becomes = cloud.raw_upload_becomes
+            if cloud.failing_uploads:
+                cloud.failing_uploads -= 1
+                becomes = "gone"
             volume.status = "uploading"
             if becomes != "stuck":  # stuck: cinder-volume died, so volume and image keep their status
                 image.next = [(cloud.after(1), "saving"), (done, becomes)]
                 volume.next = [(done, "available")]
+            if disk_format == "raw" and cloud.clone_import_seconds is not None:
+                image.handed_over_at = done
+                image.next = [(cloud.after(cloud.upload_seconds + cloud.clone_import_seconds), becomes)]
             if becomes == "gone":
                 text = "Failed to upload volume to image at backend."
                 cloud.tell("VOLUME_VOLUME_003_004", text, volume_id)

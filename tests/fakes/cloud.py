@@ -148,6 +148,7 @@ class Image:
             created_at=self.created_at,
             encryption_key_id=self.encryption_key_id,
             owns_key=self.owns_key,
+            is_importing=self.is_importing,
             properties=(self.properties or {}) | task,
         )
 
@@ -309,6 +310,14 @@ class FakeCloud:
 
     import_seconds = None
     """With direct RBD snapshots: how long after the end of Nova's task Glance activates the image."""
+    clone_import_seconds = None
+    """With image_upload_use_cinder_backend: how long after the end of a raw upload Glance activates the image."""
+    image_cap_bytes = None
+    """Glance's image_size_cap, for the uploads of restores."""
+    failing_uploads = 0
+    """How many of the next uploads of Cinder fail for a passing reason."""
+    raw_upload_becomes = "active"
+    """Glance 30 and later refuse a raw image with an unusual partition table. Cinder deletes it then: "gone"."""
     trashes_images = False
     """With clone format 2, Glance moves an image that has a clone into the trash (glance_store/_drivers/rbd.py)."""
     left_in_pool = ()

@@ -142,6 +142,8 @@ class FakeTransfers:
         if image.status == "queued":
             if image.disk_format in self.cloud.refused_contents:
                 return JobFailed("ImageContentRefused", "Glance says 415", False)
+            if self.cloud.image_cap_bytes is not None and session.size_bytes > self.cloud.image_cap_bytes:
+                return JobFailed("ImageTooLarge", "Glance says 413; raise image_size_cap", False)
             image.content, image.full_size_bytes = session.content, session.size_bytes
             data = session.size_bytes if session.data_bytes is None else session.data_bytes
             image.length_bytes = max_qcow2_length_bytes(session.size_bytes, data)

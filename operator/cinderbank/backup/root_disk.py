@@ -34,7 +34,6 @@ from cinderbank.facts import (
 )
 from cinderbank.lineage import root_disk_id
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import cleaning_seconds
 from cinderbank.runs.quota_steps import HEAD_POLL_SECONDS, WAITING_FOR_QUOTA
 from cinderbank.runs.reconcile import MAX_REFUSALS
 from cinderbank.runs.retry import QUOTA_EXCEEDED, UPLOAD_TO_IMAGE, has_message_about, poll_seconds
@@ -48,17 +47,13 @@ from cinderbank.runs.rules import (
 )
 from cinderbank.runs.state import M, Memory, RunObserved, required
 from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
-from cinderbank.runs.transport.glance import UploadToImage
+from cinderbank.runs.transport.glance import UploadToImage, wait_for_import_to_end
 from cinderbank.runs.volume_properties import is_restored_property
 
 IMAGE_FAILED = "RootImageFailed"
 _MAX_RETRIES = 1
 """Some clouds suspend the guest for each image."""
 _MAX_UNANSWERED = 3
-_IMPORT_TASK = "os_glance_import_task"
-"""Glance sets this property before it answers Nova, and removes it when its task has succeeded or failed."""
-_MAX_IMPORT_WAIT_SECONDS = 2 * 3600
-"""For a clean-up. After this time, Glance itself regards a task that has not started as lost."""
 _VERSIONED_MACHINE_TYPE = re.compile(r"(pc-q35|pc-i440fx|virt|pseries|s390-ccw-virtio)-.+")
 _MACHINE_TYPE_ALIASES = {"pc-q35": "q35", "pc-i440fx": "pc"}
 _TEMPORARY_IMAGE = re.compile("cinderbank-[0-9A-Z]{26}-(root|image)")
@@ -177,7 +172,7 @@ def _as_snapshot(image: ImageFacts, disk: VolumeFacts) -> RootImage:
         created_at=image.created_at,
         properties=_guest_properties(image),
         obstacle=_why_unusable(image),
-        is_importing=image.status in ("queued", "importing") and _IMPORT_TASK in image.properties,
+        is_importing=image.is_importing,
     )
 
 
@@ -231,10 +226,8 @@ def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
 
 def delete_root_image(o: BackupObserved, image: RootImage) -> Step:
     """Return the clean-up's next step for this image. Nova deletes an unfinished copy when it finds the image gone."""
-    waited_seconds = cleaning_seconds(o)
-    if image.is_importing and waited_seconds < _MAX_IMPORT_WAIT_SECONDS:
-        message = f"image {image.id} is deleted when Glance has imported it; otherwise its data would stay in Ceph"
-        return Wait(poll_seconds(waited_seconds), "CleaningUp", message)
+    if image.is_importing and (wait := wait_for_import_to_end(o, image.id)):
+        return wait
     return throttle_delete(o, DeleteRootImage(image.id, may_leave_data=image.is_importing))
 
 

@@ -46,6 +46,10 @@ _IMAGE_FIELDS = frozenset(
     {"id", "name", "status", "visibility", "owner", "checksum", "os_hash_algo", "os_hash_value", "disk_format"}
     | {"container_format", "created_at", "updated_at", "self", "file", "schema", "direct_url", "stores"}
 )
+_IMPORT_TASK = "os_glance_import_task"
+"""Glance sets this property before it answers Nova or Cinder, and removes it when its task has succeeded or failed."""
+_ABOVE_SIZE_CAP = "image is too large"
+"""In Glance's 413 for image_size_cap. Those for a quota or a full store, which may pass, have other texts."""
 
 COMMIT_SECONDS = 1800.0
 """After the last byte, Glance may take this long to store the object before it responds."""
@@ -208,14 +212,23 @@ class OpenStackGlance:
 def _upload_error(error: CinderbankError, image_id: ImageId) -> CinderbankError:
     if error.status_code == 415:
         return Unsupported(
-            f"{error.message}; the content of image {image_id} looks like a disk image that Glance does not "
-            "accept: restore as qcow2, or relax the image format checks of Glance",
+            f"{error.message}; the content of image {image_id} looks like a disk image or a partition table that Glance"
+            " does not accept. Restore with transport Device, or Qcow2 and a target.sizeGiB that is 1 GiB larger; or ask"
+            " the cloud's administrator to relax [image_format] of Glance, such as gpt_safety_checks_nonfatal",
             reason="ImageContentRefused",
             status_code=415,
             request_id=error.request_id,
         )
+    if error.status_code == 413 and _ABOVE_SIZE_CAP in error.message:
+        return Unsupported(
+            f"{error.message}; restore with transport Device or Ceph, or ask the cloud's administrator to raise"
+            " image_size_cap of Glance",
+            reason="ImageTooLarge",
+            status_code=413,
+            request_id=error.request_id,
+        )
     if error.status_code == 413:
-        message = "raise image_size_total or image_size_cap of Glance, or delete images"
+        message = "delete images, or ask the cloud's administrator for more space, such as image_size_total of Glance"
         return OverQuota(f"{error.message}; {message}", status_code=413, request_id=error.request_id)
     return error
 
@@ -223,10 +236,11 @@ def _upload_error(error: CinderbankError, image_id: ImageId) -> CinderbankError:
 def read_image(content: object, call: Call) -> ImageFacts:
     """Parse GET /v2/images/{id}, or an entry of the list. A `queued` image may have neither formats nor sizes."""
     body = http.JsonBody(content, call)
+    status = body.needed_text("status")
     return ImageFacts(
         id=ImageId(body.id()),
         name=body.text("name"),
-        status=body.needed_text("status"),
+        status=status,
         disk_format=body.text("disk_format"),
         size_bytes=body.number("size"),
         virtual_size_bytes=body.number("virtual_size"),
@@ -235,6 +249,7 @@ def read_image(content: object, call: Call) -> ImageFacts:
         created_at=body.time("created_at"),
         encryption_key_id=body.text("cinder_encryption_key_id") or None,
         owns_key=body.text("cinder_encryption_key_deletion_policy") == "on_image_deletion",
+        is_importing=status in ("queued", "importing") and bool(body.text(_IMPORT_TASK)),
         min_disk_gib=body.number("min_disk") or 0,
         properties=_read_properties(content) if body.text("instance_uuid") else {},
     )

@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from cinderbank.errors import InvalidSpec, OverQuota, format_names
-from cinderbank.facts import ChunkPresence, FreeQuota, RunWarning, VolumeFacts, VolumeTypeFacts
+from cinderbank.facts import GIB, ChunkPresence, FreeQuota, RunWarning, VolumeFacts, VolumeTypeFacts
+from cinderbank.runs.image_format import DEFAULT_IMAGE_CAP_GIB
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 from cinderbank.runs.quota_steps import quota_too_small_error
 from cinderbank.runs.transport.disk_size import cinder_size_bytes, is_plausible_size
@@ -162,6 +163,7 @@ def make_plan(
     salvage: bool,
     of_choice: Sequence[RunWarning] = (),
     run: str | None = None,
+    image_bytes: int = 0,
 ) -> DryRunPlan:
     """Return the plan of a dry run with all its warnings. `of_choice` are those about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
@@ -169,6 +171,7 @@ def make_plan(
     if error := quota_error(quota, size_gib, placement.volume_type or ""):
         warnings.append(RunWarning(error.reason, error.message))
     warnings += damage_warnings(chunks, salvage=salvage)
+    warnings += image_size_warnings(image_bytes)
     for other in survey.namesakes[:1]:
         message = (
             f"volume {other.id} already has the name {other.name!r}, and with two of them a backup by that name fails."
@@ -201,6 +204,18 @@ def size_warnings(size_bytes: int, size_gib: int) -> list[RunWarning]:
         f" GiB, so the new volume has {size_gib} GiB"
     )
     return [RunWarning("VolumeGrows", message)]
+
+
+def image_size_warnings(image_bytes: int) -> list[RunWarning]:
+    """Return a warning if Glance would by default refuse an image of this size, which it does only after the upload."""
+    if image_bytes <= DEFAULT_IMAGE_CAP_GIB * GIB:
+        return []
+    message = (
+        f"the restore uploads an image of up to {-(-image_bytes // GIB)} GiB to Glance, whose image_size_cap is"
+        f" {DEFAULT_IMAGE_CAP_GIB} GiB by default. It fails there, unless the cloud's administrator has raised that"
+        " limit. The transports Device and Ceph need no image (docs/transport.md)"
+    )
+    return [RunWarning("ImageTooLarge", message)]
 
 
 def damage_warnings(look: ChunkPresence, *, salvage: bool) -> list[RunWarning]:

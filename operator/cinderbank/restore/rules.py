@@ -132,7 +132,7 @@ from cinderbank.restore.unfinished import unfinished_volumes
 from cinderbank.restore.unfinished_flattening import flattening
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import pick_cleanup_step
-from cinderbank.runs.image_format import with_transport_advice
+from cinderbank.runs.image_format import restore_image_bytes, with_transport_advice
 from cinderbank.runs.quota_steps import wait_for_quota
 from cinderbank.runs.retry import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
@@ -438,6 +438,7 @@ def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> Pin
         return step
     only_data = step.choice.transport is not Transport.RAW and found.data_bytes is not None
     all_bytes = (found.data_bytes or 0) if only_data else found.size_bytes
+    image_bytes = restore_image_bytes(step.choice.transport, size_bytes=found.size_bytes, data_bytes=found.data_bytes)
     plan = make_plan(
         size_gib=max(gib, offer.size_gib) if offer else gib,
         bytes_to_move=bytes_to_move(o, offer, all_bytes) if offer else all_bytes,
@@ -446,6 +447,7 @@ def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> Pin
         of_choice=o.warnings,
         run=run_id_from_tags(found.tags, found.backup_name),
         salvage=o.request.salvage,
+        image_bytes=0 if offer else image_bytes,
     )
     return replace(step, plan=plan)
 

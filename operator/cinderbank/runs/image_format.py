@@ -14,12 +14,14 @@ from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES, max_qcow2_length_bytes
-from cinderbank.runs.state import M, Transport, TransportChoice
+from cinderbank.runs.state import M, Memory, Transport, TransportChoice
 
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
 
 CONTENT_IS_IMAGE = "ContentIsImage"
+CONVERSION_FAILED = "ConversionFailed"
+_MOSTLY_USED = "MostlyUsed"
 RAW_FALLBACK_SUFFIX = "; continuing with a raw image"
 
 REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"})
@@ -28,6 +30,10 @@ REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"}
 MOSTLY_USED_FRACTION = 0.9
 """If more of the volume is used, the conversion costs more time than it saves. Measured, upload and download of 2 GiB:
 half full raw 22 s, vdi 11 s; full raw 21 s, vdi 26 s (docs/adr/0008-vdi-for-backups.md)."""
+
+
+DEFAULT_IMAGE_CAP_GIB = 1024
+"""The default of Glance's image_size_cap. No API shows the real value."""
 
 
 def choose_backup_format(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
@@ -46,7 +52,7 @@ def choose_backup_format(asked: Transport, previous: BackupDescription | None) -
     used = previous.data_bytes / max(previous.size_bytes, 1)
     message = f"{used:.0%} of the volume was used in its last backup"
     if used >= MOSTLY_USED_FRACTION:
-        return TransportChoice(Transport.RAW, "MostlyUsed", message)
+        return TransportChoice(Transport.RAW, _MOSTLY_USED, message)
     return TransportChoice(Transport.VDI, "MostlyEmpty", message)
 
 
@@ -55,8 +61,8 @@ def choose_restore_format(
 ) -> TransportChoice:
     """Choose the image format for a restore whose spec.transport is `asked`. Unknown `data_bytes` count as a full
     volume. Raise InvalidSpec, with the field to change, if Cinder could not create the new volume from the image."""
-    data = size_bytes if data_bytes is None else min(data_bytes, size_bytes)
-    needed_gib = -(-max_qcow2_length_bytes(size_bytes, data) // GIB)
+    qcow2_bytes = restore_image_bytes(Transport.QCOW2, size_bytes=size_bytes, data_bytes=data_bytes)
+    needed_gib = -(-qcow2_bytes // GIB)
     fits = needed_gib <= target_gib
     advice = f"set spec.target.sizeGiB: {needed_gib} in a new VolumeRestore"
     if content_format in REFUSED_AS_RAW and asked is not Transport.QCOW2:
@@ -93,6 +99,27 @@ def raw_fallback(asked: Transport, chosen: Transport | None, reason: str, what: 
     if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
         return None
     return TransportChoice(Transport.RAW, reason, what + RAW_FALLBACK_SUFFIX)
+
+
+def may_change_to_vdi(memory: Memory) -> bool:
+    """Return True if a backup uses Raw only for speed or after a failed conversion, and has not left it before.
+
+    Every other reason rules VDI out: the user has asked for Raw, the cloud takes no VDI, or the volume is encrypted or
+    may contain a disk image."""
+    is_free_choice = memory.transport is Transport.RAW and memory.transport_reason in (_MOSTLY_USED, CONVERSION_FAILED)
+    return is_free_choice and intents.find(memory, intents.RAW_REFUSED) is None
+
+
+def vdi_fallback(what: str) -> TransportChoice:
+    message = f"{what}. Glance refuses some partition tables only in a raw image; continuing with a VDI image"
+    return TransportChoice(Transport.VDI, "RawRefused", message)
+
+
+def restore_image_bytes(transport: Transport, *, size_bytes: int, data_bytes: int | None) -> int:
+    """Return the most that a restore uploads to Glance: 0 for a transport that needs no image."""
+    if transport is Transport.QCOW2:
+        return max_qcow2_length_bytes(size_bytes, size_bytes if data_bytes is None else min(data_bytes, size_bytes))
+    return size_bytes if transport is Transport.RAW else 0
 
 
 def with_fallback(memory: M, choice: TransportChoice) -> M:

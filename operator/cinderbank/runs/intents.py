@@ -71,6 +71,8 @@ SHORT_PROOF = "short-proof"
 """Not an effect: the backup tries to prove its VDI image with a single upload."""
 MEASURED = "measured"
 """Not an effect: a VDI image of the snapshot's data had exactly the size of the volume. `resource_id` is that image."""
+RAW_REFUSED = "raw-refused"
+"""Not an effect: the backup has changed from a raw image to VDI."""
 _OUTSIDE_CLOUD = (BUSY, MEMBER_BACK_OFF, SESSION, DISCARD, PIN, UNPIN, SHORT_PROOF)
 
 

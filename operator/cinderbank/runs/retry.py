@@ -188,7 +188,8 @@ ADVICE_BY_CODE = {
     "003": "No back end matched or had enough space; ask the cloud's administrator about capacity.",
     "004": (
         f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose content looks like a disk image that it considers"
-        " dangerous (qed, qcow2 with a backing file)."
+        " dangerous (qed, qcow2 with a backing file), and a raw image with an unusual partition table, unless"
+        " gpt_safety_checks_nonfatal allows it."
     ),
     QUOTA_EXCEEDED: "Free some quota or ask for more.",
     "007": "Cinder's conversion directory is too small for this volume; only the administrator can help.",

@@ -211,10 +211,10 @@ def test_an_image_as_a_snapshot(facts, gib, obstacle):
     assert obstacle in found.obstacle and bool(found.obstacle) == bool(obstacle)
 
 
-@for_each_row({"waiting": ("queued", True), "being hashed": ("active", False), "failed": ("killed", False)})
-def test_an_image_with_a_task_of_glance(status, is_importing):
-    found = Cloud([image(status, properties={"os_glance_import_task": "1"})]).observe(is_ending=True).snapshots[0]
-    assert (found.is_importing, found.properties) == (is_importing, {})
+def test_an_image_with_a_task_of_glance():
+    importing = image("queued", is_importing=True, properties={"os_glance_import_task": "1"})
+    found = Cloud([importing]).observe(is_ending=True).snapshots[0]
+    assert (found.is_importing, found.properties) == (True, {})
 
 
 MACHINE_TYPES = {

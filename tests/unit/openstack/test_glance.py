@@ -37,6 +37,41 @@ def test_facts(cloud: Cloud, glance: OpenStackGlance) -> None:
     assert facts.created_at == datetime(2026, 11, 22, 10, tzinfo=UTC)
 
 
+@pytest.mark.parametrize(
+    ("status", "task", "is_importing"),
+    [
+        ("queued", OTHER, True),
+        ("importing", OTHER, True),
+        ("queued", "", False),
+        ("active", OTHER, False),
+        ("killed", OTHER, False),
+    ],
+)
+def test_an_image_with_a_task_of_glance(cloud, glance, status, task, is_importing):
+    cloud.glance("GET", f"/images/{ID}", Answer(body=IMAGE | {"status": status, "os_glance_import_task": task}))
+    assert glance.show(ID).is_importing == is_importing
+
+
+@pytest.mark.parametrize(
+    ("text", "kind", "reason"),
+    [
+        ("The incoming image is too large: The provided image is too large.", ours.Unsupported, "ImageTooLarge"),
+        (
+            "Image exceeds the storage quota: The size of the data will exceed the limit.",
+            ours.OverQuota,
+            "QuotaExceeded",
+        ),
+        ("Image storage media is full: There is not enough disk space.", ours.OverQuota, "QuotaExceeded"),
+    ],
+)
+def test_only_the_size_cap_refuses_an_upload_for_good(cloud, glance, text, kind, reason):
+    page = f"<html><body><h1>413 Request Entity Too Large</h1>{text}</body></html>".encode()
+    cloud.glance("PUT", f"/images/{ID}/file", Answer(413, page, {"Content-Type": "text/html"}))
+    with pytest.raises(kind) as refused:
+        glance.upload(ID, b"data")
+    assert refused.value.reason == reason
+
+
 def test_names_are_exact_and_the_owners(cloud: Cloud, glance: OpenStackGlance) -> None:
     older = IMAGE | {"id": OTHER, "created_at": "2025-01-01T00:00:00Z"}
     cloud.glance(

@@ -116,7 +116,7 @@ def test_an_image_that_is_over(status: str) -> None:
 @pytest.mark.parametrize(
     ("status", "error", "text"),
     [
-        (415, Unsupported, "restore as qcow2"),
+        (415, Unsupported, "gpt_safety_checks_nonfatal"),
         (413, OverQuota, "image_size_total"),
         (409, Conflict, "409"),
         (200, CinderbankError, "200"),

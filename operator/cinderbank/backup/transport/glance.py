@@ -17,8 +17,8 @@ from cinderbank.backup.steps import BackupObserved, StartTransfer
 from cinderbank.errors import SourceGone
 from cinderbank.facts import ImageFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, choose_backup_format
-from cinderbank.runs.rules import delete_images, retry_missing_manifest
+from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, choose_backup_format, may_change_to_vdi
+from cinderbank.runs.rules import retry_missing_manifest
 from cinderbank.runs.state import Transport, TransportChoice, required
 from cinderbank.runs.steps import FallBack, ReconcileContext, Step
 from cinderbank.runs.transport.glance import (
@@ -26,6 +26,7 @@ from cinderbank.runs.transport.glance import (
     UploadToImage,
     await_image,
     check_image_size,
+    delete_images_of_cinder,
     handle_wrong_image,
     upload_step,
 )
@@ -66,7 +67,7 @@ def check_job(o: BackupObserved) -> Step | None:
 
 
 def clean_up(o: BackupObserved) -> Step | None:
-    return delete_images(o, o.images)
+    return delete_images_of_cinder(o, o.images)
 
 
 def read_image(o: BackupObserved) -> Step | None:
@@ -90,4 +91,7 @@ def read_image(o: BackupObserved) -> Step | None:
 def _upload_spec(o: BackupObserved) -> ImageUpload:
     # Nova's image may have filled the Glance quota. The retry deletes it, whereas a raw image would need even more.
     retries = 1 if o.request.root_disk_of else 0
-    return ImageUpload(intents.IMAGE, intents.TRANSFER, o.request.transport, required(o.memory.transport), retries)
+    chosen = required(o.memory.transport)
+    return ImageUpload(
+        intents.IMAGE, intents.TRANSFER, o.request.transport, chosen, retries, may_change_to_vdi(o.memory)
+    )

@@ -38,11 +38,11 @@ from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, parse_cloud
+from cinderbank.runs.image_format import DEFAULT_IMAGE_CAP_GIB
 from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 
-DEFAULT_IMAGE_CAP_GIB = 1024
 MAX_NAMES_SHOWN = 5
 ANY_TYPE = " "
 """No volume type has this name, so only the quotas of the whole project apply to it."""

@@ -31,7 +31,7 @@ from cinderbank.restore.steps import (
     require_backup_content,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, choose_restore_format, raw_fallback
+from cinderbank.runs.image_format import CONVERSION_FAILED, IMAGE_FORMAT_REFUSED, choose_restore_format, raw_fallback
 from cinderbank.runs.retry import COPY_FROM_IMAGE, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
     OUTAGE_REASONS,
@@ -54,6 +54,7 @@ from cinderbank.runs.transport.glance import (
     UploadToImage,
     await_image,
     check_image_size,
+    delete_images_of_cinder,
     delete_stale_image,
     handle_wrong_image,
     upload_step,
@@ -100,7 +101,7 @@ def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
 
 def clean_up(o: RestoreObserved) -> Step | None:
     """Delete a drill's images. `delete_uploaded_images` deletes the uploaded one later: the volume may be its clone."""
-    return delete_images(o, o.drill_images)
+    return delete_images_of_cinder(o, o.drill_images)
 
 
 def _next_step_for_transfer(o: RestoreObserved) -> Step:
@@ -200,7 +201,7 @@ def conversion_fallback(o: RestoreObserved, volume: VolumeFacts) -> FallBack | N
     if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
         return None
     message = "Cinder could not create the volume from a qcow2 image"
-    choice = raw_fallback(o.request.transport, o.memory.transport, "ConversionFailed", message)
+    choice = raw_fallback(o.request.transport, o.memory.transport, CONVERSION_FAILED, message)
     return None if choice is None else FallBack(choice)
 
 

@@ -1,7 +1,8 @@
 """Copies a volume into an image for a transfer to read: the temporary volume of a backup, or the scratch volume of a drill.
 
 If possible the image has the format VDI, which contains only used data. Cinder may unpack data that looks like a disk
-image when it converts the volume, and some clouds convert none. Then Auto continues with a raw image.
+image when it converts the volume, and some clouds convert none. Then Auto continues with a raw image. Glance in
+turn refuses some partition tables only in a raw image, so a backup may also change from raw to VDI, once.
 
 A failed image is created again, up to `retry_limit` times. Cinder gives the image the volume's image properties, which
 Glance may refuse in many ways (Cinder bug 1945500). Nothing needs them there, so they are removed before a second try.
@@ -24,15 +25,25 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import CONVERTED_FORMATS, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import CONTENT_IS_IMAGE, IMAGE_FORMAT_REFUSED, raw_fallback, with_transport_advice
+from cinderbank.runs.cleanup import cleaning_seconds
+from cinderbank.runs.image_format import (
+    CONTENT_IS_IMAGE,
+    CONVERSION_FAILED,
+    IMAGE_FORMAT_REFUSED,
+    raw_fallback,
+    vdi_fallback,
+    with_transport_advice,
+)
 from cinderbank.runs.retry import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
     UNUSABLE_IMAGE,
     UNUSABLE_VOLUME,
     age_seconds,
+    delete_images,
     existing_images,
     first_usable,
     remove_failed,
+    throttle_delete,
     timeout_error,
     wait_before_retry,
     wait_for_create,
@@ -53,6 +64,8 @@ WRONG_IMAGE_REASONS = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
 """Reasons of a transfer that read a VDI image and found that it does not contain the volume."""
 
 MAX_REMOVAL_TRIES = 5
+MAX_IMPORT_WAIT_SECONDS = 2 * 3600
+"""For a clean-up. After this time, Glance itself regards a task that has not started as lost."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +78,17 @@ class ImageUpload:
     """The requested transport. `AUTO` and `GLANCE` allow a fallback from VDI to raw."""
     transport: Transport
     retries_before_fallback: int = 0
+    may_change_to_vdi: bool = False
+    """True if a raw image that fails is followed by a VDI image. Only a backup can prove such an image."""
+
+
+@dataclass(frozen=True, slots=True)
+class FallBackToVdi(FallBack):
+    """Record the change too, so that the formats do not alternate for ever if both fail."""
+
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+        memory = intents.mark_begun(memory, intents.RAW_REFUSED, o.now, creates=False)
+        return FallBack.perform(self, o, context, memory)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +106,8 @@ class UploadToImage(Effect):
         except (Unsupported, InvalidSpec) as error:
             if not _is_format_error(error, self.volume) and _has_properties_to_remove(o, self.volume):
                 raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
+            if upload.may_change_to_vdi and _is_format_named(error):
+                return FallBackToVdi(vdi_fallback(error.message)).perform(o, context, memory)
             if not isinstance(error, Unsupported):
                 raise
             return handle_refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
@@ -108,6 +134,11 @@ def _is_format_error(error: CinderbankError, volume: VolumeFacts) -> bool:
     return error.reason == IMAGE_FORMAT_REFUSED and not any(quoted)
 
 
+def _is_format_named(error: CinderbankError) -> bool:
+    """Return True if a refusal is about the disk_format. That of a raw image has no reason of its own."""
+    return "disk_format" in error.message.replace(" ", "_")
+
+
 def _has_properties_to_remove(o: RunObserved, volume: VolumeFacts) -> bool:
     last = intents.find(o.memory, RemoveImageProperties.intent)
     return bool(volume.image_metadata) and (
@@ -132,13 +163,33 @@ def await_image(o: RunObserved, upload: ImageUpload, found: Iterable[ImageFacts]
         return _recreate_image(o, upload, image, f"image {image.id} was killed")
     age, limit = age_seconds(o, upload.step), o.request.timeouts.image
     volume = first_usable(o.volumes, UNUSABLE_VOLUME)
-    if (volume is None or volume.status != "uploading") and age > intents.SETTLE_SECONDS:
-        # Cinder ends `uploading` only once the image is active, and volumes are read before images.
+    is_in_progress = image.is_importing or (volume is not None and volume.status == "uploading")
+    if not is_in_progress and age > intents.SETTLE_SECONDS:
+        # Cinder ends `uploading` only once the image is active or being imported, and volumes are read before images.
         detail = f"image {image.id} is {image.status}, but Cinder no longer uploads to it"
         return _recreate_image(o, upload, image, detail)
+    state = "being imported by Glance" if image.is_importing else image.status
     if age > limit.total_seconds():
-        raise timeout_error("ImageTimeout", f"image {image.id} is still {image.status}", limit, volume)
-    return Wait(poll_seconds(age), "Imaging", f"image {image.id} is {image.status}")
+        raise timeout_error("ImageTimeout", f"image {image.id} is still {state}", limit, volume)
+    return Wait(poll_seconds(age), "Imaging", f"image {image.id} is {state}")
+
+
+def delete_images_of_cinder(o: RunObserved, images: Sequence[ImageFacts]) -> Step | None:
+    """Return the clean-up's next step for the images that Cinder has created, or None if they are gone."""
+    importing = next((each for each in images if each.is_importing), None)
+    if importing is not None and (wait := wait_for_import_to_end(o, importing.id)):
+        return wait
+    return delete_images(o, images)
+
+
+def wait_for_import_to_end(o: RunObserved, image_id: str) -> Wait | None:
+    """Return a clean-up's wait for an image that Glance is importing, or None if it has waited long enough. Until the
+    import has ended, no service would delete the copy in the storage back end with the image."""
+    waited_seconds = cleaning_seconds(o)
+    if waited_seconds >= MAX_IMPORT_WAIT_SECONDS:
+        return None
+    message = f"image {image_id} is deleted when Glance has imported it; otherwise its data would stay in the back end"
+    return Wait(poll_seconds(waited_seconds), "CleaningUp", message)
 
 
 def upload_step(o: RunObserved, create: UploadToImage) -> Step:
@@ -148,9 +199,9 @@ def upload_step(o: RunObserved, create: UploadToImage) -> Step:
         return wait
     if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
         return RemoveImageProperties(volume)
-    if intents.made_something(o.memory, step) and (raw := _conversion_fallback(o, create.upload)):
-        return raw
     error = _upload_error(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
+    if intents.made_something(o.memory, step) and (fallback := _format_fallback(o, create.upload)):
+        return fallback
     return wait_before_retry(o, step, error) or create
 
 
@@ -206,24 +257,31 @@ def _reject_image(upload: ImageUpload, error: CinderbankError) -> FallBack:
         "Cinder unpacked a disk image that it found in the volume, or the back end rounds sizes up",
     )
     if error.reason == "ImageUnsupported":
-        reason, detail = "ConversionFailed", "the image that Cinder created cannot be read"
+        reason, detail = CONVERSION_FAILED, "the image that Cinder created cannot be read"
     return fall_back_to_raw(error, upload.asked, upload.transport, reason, detail)
 
 
-def _conversion_fallback(o: RunObserved, upload: ImageUpload) -> FallBack | None:
-    """Return a fallback to raw after a failed conversion. Return None if not allowed, or a job has read an image."""
+def _format_fallback(o: RunObserved, upload: ImageUpload) -> FallBack | None:
+    """Return the change to the other format after a failed upload. None if not allowed, or a job has read an image."""
     if intents.find(o.memory, upload.reader) is not None:
         return None
-    if 0 < intents.count_tries(o.memory, upload.step) <= min(upload.retries_before_fallback, o.request.retry_limit):
+    # A change of the format resets the tries, so the new format is always tried before the next change.
+    if intents.count_tries(o.memory, upload.step) <= min(upload.retries_before_fallback, o.request.retry_limit):
         return None
     detail = f"Cinder created no {upload.transport.disk_format} image of the volume"
-    choice = raw_fallback(upload.asked, upload.transport, "ConversionFailed", detail)
+    if upload.may_change_to_vdi:
+        return FallBackToVdi(vdi_fallback(detail))
+    choice = raw_fallback(upload.asked, upload.transport, CONVERSION_FAILED, detail)
     return None if choice is None else FallBack(choice)
 
 
 def _recreate_image(o: RunObserved, upload: ImageUpload, image: ImageFacts, detail: str) -> Step:
-    if step := _conversion_fallback(o, upload):
-        return step
+    fallback = _format_fallback(o, upload)
+    if isinstance(fallback, FallBackToVdi):
+        # The raw image goes first. Afterwards it would be taken for a failed VDI image.
+        return throttle_delete(o, DeleteImage(image.id))
+    if fallback is not None:
+        return fallback
     error = _upload_error(o, upload, detail)
     return remove_failed(o, upload.step, DeleteImage(image.id, because=error), error)
 
