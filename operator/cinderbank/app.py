@@ -407,7 +407,9 @@ class Operator:
         if seen.must_run:
             self._queue.add(seen.key, self._staggered_delay_seconds(seen.next_try_at))
         for secret in seen.secrets:
-            self._queue.remind(secret, self._settings.blocked_retry_seconds)
+            # The next poll may be minutes away, and only `add` brings it forward.
+            request_poll = self._queue.add if seen.may_be_held_up else self._queue.remind
+            request_poll(secret, self._settings.blocked_retry_seconds)
         for key in seen.wakes:
             if key.kind == BACKUP_BANK and seen.key.kind == VOLUME_BACKUP:
                 self._queue.wake(key, BANK_WAKE_SECONDS)
@@ -450,6 +452,8 @@ class Operator:
             return None
         self._secrets.find(*secret)
         min_seconds = self._settings.blocked_retry_seconds
+        if self._context.inventory.may_hold_up_runs(key):
+            return min_seconds
         return max(min_seconds, min(self._secrets.unchanged_seconds(*secret) / 10, MAX_SECRET_POLL_SECONDS))
 
     def _on_secret(self, namespace: str, name: str) -> None:

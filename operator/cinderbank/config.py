@@ -84,8 +84,8 @@ class Settings(BaseModel):
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is
     interrupted for too long loses deletions."""
     blocked_retry_seconds: PositiveSeconds = 60
-    """Interval at which a missing or invalid Secret is read again while objects wait for it. The interval grows up to 10
-    minutes while the Secret stays unchanged. A change of a BackupBank triggers a retry at once."""
+    """Interval at which a missing or invalid Secret is read again while objects wait for it. Unless a backup, a restore
+    or a BackupBank waits, it grows up to 10 minutes while the Secret stays unchanged. A change of a BackupBank triggers a retry at once."""
     kube_connect_timeout_seconds: PositiveSeconds = 5
     """Timeout for connecting to the Kubernetes API."""
     kube_read_timeout_seconds: PositiveSeconds = 30

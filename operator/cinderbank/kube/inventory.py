@@ -69,6 +69,12 @@ class QueueUpdate:
     """The Secrets that the object needs until it is finished; without uid."""
     next_try_at: datetime | None = None
     """For an object that is seen for the first time: the end of its wait after an error."""
+    may_be_held_up: bool = False
+    """True if a change of its Secrets may let a backup or restore continue."""
+
+
+def _may_be_held_up(key: Key, summary: ResourceSummary) -> bool:
+    return key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) or (key.kind == BACKUP_BANK and not summary.ready)
 
 
 class ResourceInventory:
@@ -126,6 +132,7 @@ class ResourceInventory:
             key, must_run, wakes, policy,
             tuple(Key(SECRET, key.namespace, name, "") for name in secrets),
             next_try_at(raw) if before is None else None,
+            _may_be_held_up(key, after),
         )  # fmt: skip
 
     def _index_banked(self, key: Key, summary: ResourceSummary) -> None:
@@ -207,6 +214,11 @@ class ResourceInventory:
         with self._lock:
             needed_by = (self._needed_by.get((on.namespace, on.kind, name), ()) for name in (on.name, ANY_NAME))
             return tuple(key for keys in needed_by for key in keys if key != on and not self._objects[key].finished)
+
+    def may_hold_up_runs(self, secret: Key) -> bool:
+        """Return True if an unfinished backup or restore refers to the Secret, or a BackupBank that is not ready."""
+        with self._lock:
+            return any(_may_be_held_up(key, self._objects[key]) for key in self.waiting_for(secret))
 
     def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
         """Return `ResourceSummary.committed` of the VolumeBackups of a BackupBank."""

@@ -52,6 +52,11 @@ class RunClients:
     def find(self, key: Key) -> tuple[CloudClients | None, OpenBank | None]:
         return self._opened.get(key.uid, (None, None))
 
+    def access_version(self, key: Key) -> object:
+        """Return a value that changes with the Secrets of the run, and when its bank is lost or back."""
+        cloud, bank = self.find(key)
+        return cloud and cloud.secret, bank and bank.access.version
+
     def open(self, key: Key, raw: Raw, spec: Any, bank_name: str, memory: Memory) -> Bank:
         """Open the clients, or reuse the last ones. Return the bank or its stand-in. Raises CinderbankError."""
         cloud, bank = self.find(key)

@@ -50,6 +50,18 @@ from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity
 from cinderbank.runs.steps import Idle, OfflineContext, ReconcileContext, Records
 from cinderbank.runs.wait_limits import MAX_DELAY_SECONDS
 
+_CREDENTIAL_REASONS = frozenset(
+    {
+        "AuthenticationFailed",
+        "BankAccessDenied",
+        "BankCredentialsRefused",
+        "EncryptionKeyForbidden",
+        "Forbidden",
+        "TLSNotTrusted",
+    }
+)
+"""Reasons of errors that a change of a Secret can cure."""
+
 
 class RunReconciler(ABC):
     kind: ClassVar[RunKind[Any]]
@@ -63,15 +75,15 @@ class RunReconciler(ABC):
         self._clients = RunClients(context, self._recent)
         self._results = ResultReporter(context)
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
-        self._had_bank: dict[str, bool] = {}
-        """For each object whose cloud could be opened in the last reconciliation: whether its bank could too."""
+        self._last_access: dict[str, object] = {}
+        """`RunClients.access_version` of each object whose cloud could be opened in the last reconciliation."""
 
     def forget(self, key: Key) -> None:
         self.ledger.forget(key)
         self._recent.forget(key)
         self._clients.forget(key)
         self._results.forget(key)
-        self._had_bank.pop(key.uid, None)
+        self._last_access.pop(key.uid, None)
         dequeue(self._context, key)
 
     def see(self, key: Key, raw: Raw) -> None:
@@ -140,7 +152,7 @@ class RunReconciler(ABC):
             run_context = self._open_context(key, raw, spec, source.bank_name, records, memory)
             extra = extra or self.recalled(key, raw, spec, memory)
         except CinderbankError as error:
-            self._had_bank.pop(key.uid, None)
+            self._last_access.pop(key.uid, None)
             offline = OfflineContext(records, self._context.clock)
             record = Record(identity, replace(request(), **extra), memory)
             has_begun = memory.outcome is None and intents.has_created(memory)
@@ -152,7 +164,9 @@ class RunReconciler(ABC):
             update_queue(self._context, key, raw, result.memory, error)
             self._record_result(key, memory, result, started_at)
             seconds = blocked_delay_seconds(result, self._context.retry_seconds)
-            return min(seconds, self._context.retry_seconds) if is_taken else seconds
+            # A change of a ClusterBackupBank's Secret wakes no run.
+            must_poll = is_taken or bool(credentials.cluster_bank)
+            return min(seconds, self._context.retry_seconds) if must_poll else seconds
         memory = replace(
             memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
@@ -163,7 +177,8 @@ class RunReconciler(ABC):
             kind = with_team_checks(kind, cloud)
             if isinstance(spec, VolumeRestoreSpec):
                 spec = spec.model_copy(update={"mappings": cloud.with_default_mappings(spec.mappings)})
-        record = Record(identity, replace(request(), **extra), self._reset_backoff(key, memory, has_bank))
+        access = self._clients.access_version(key)
+        record = Record(identity, replace(request(), **extra), self._reset_backoff(key, memory, access))
         result = self._take_step(key, kind, record, run_context, source.bank_name)
         last = result.memory.last_error
         reserve_quota(self._context, key, raw, record.request, result.memory, run_context.project)
@@ -175,11 +190,9 @@ class RunReconciler(ABC):
         self._record_result(key, memory, result, started_at)
         if has_bank and _may_resume(identity, result):
             self._recent.keep(key)
-        return (
-            requeue_seconds(result)
-            if has_bank or not source.bank_name
-            else blocked_delay_seconds(result, self._context.retry_seconds)
-        )
+        if source.bank_name and not has_bank:
+            return blocked_delay_seconds(result, self._context.retry_seconds)
+        return _delay_with_credential_checks(result, self._context.retry_seconds)
 
     def _take_step(
         self, key: Key, kind: RunKind[Any], record: Record, run_context: ReconcileContext, bank_name: str
@@ -201,13 +214,13 @@ class RunReconciler(ABC):
             return replace(result, requeue_after_seconds=POLL_SECONDS)
         return result
 
-    def _reset_backoff(self, key: Key, memory: M, has_bank: bool = True) -> M:
-        """Return `memory` without its back-off if the cloud or the bank could not be opened before, or the bank cannot
-        now. The back-off is for services that respond with errors. A missing Secret or BackupBank shows nothing about
-        them, and neither does a restart of the operator, which often is the fix."""
-        if self._had_bank.get(key.uid) == has_bank:
+    def _reset_backoff(self, key: Key, memory: M, access: object = ()) -> M:
+        """Return `memory` without its back-off if the cloud or the bank could not be opened before, the bank cannot now,
+        or their credentials are new. The back-off is for services that respond with errors. A missing Secret or BackupBank
+        shows nothing about them, and neither does a restart of the operator, which often is the fix."""
+        if self._last_access.get(key.uid) == access:
             return memory
-        self._had_bank[key.uid] = has_bank
+        self._last_access[key.uid] = access
         return replace(memory, next_try_at=None)
 
     def _is_torn_down(self, key: Key, raw: Raw, min_age: timedelta = timedelta.min) -> bool:
@@ -299,6 +312,15 @@ class RunReconciler(ABC):
 
     def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
         self._results.report(key, before, result, started_at)
+
+
+def _delay_with_credential_checks(result: ReconcileResult, longest: float) -> float | None:
+    """Return the requested delay, but at most `longest` while the run's credentials are refused. Each reconciliation
+    reads the Secrets again. As long as they stay the same, the back-off still holds."""
+    seconds, error = requeue_seconds(result), result.memory.current_error
+    if seconds is None or error is None or error.reason not in _CREDENTIAL_REASONS:
+        return seconds
+    return min(seconds, longest)
 
 
 def _may_resume(identity: RunIdentity, result: ReconcileResult) -> bool:

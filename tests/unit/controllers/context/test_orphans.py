@@ -86,7 +86,9 @@ class House:
         if not self.has_secrets:
             raise InvalidSpec("BackupBank team/main does not exist", reason="BankNotFound")
         return SimpleNamespace(
-            bank=self.bank, spec=SimpleNamespace(site="site-a", limits=BankLimits(), cluster_bank=None)
+            bank=self.bank,
+            access=SimpleNamespace(version="1"),
+            spec=SimpleNamespace(site="site-a", limits=BankLimits(), cluster_bank=None),
         )
 
     def projects(self) -> dict[str, Any]:
