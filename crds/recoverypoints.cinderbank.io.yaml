@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 12fb5ebe0c9377ce
+    cinderbank.io/schema-hash: de894679703b460a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -389,7 +389,7 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         network:
-                          description: Name of the network.
+                          description: Name of the network. If that is missing or ambiguous, its ID.
                           type: string
                           maxLength: 255
                         networkID:

@@ -3511,7 +3511,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 12fb5ebe0c9377ce
+    cinderbank.io/schema-hash: de894679703b460a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3892,7 +3892,7 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         network:
-                          description: Name of the network.
+                          description: Name of the network. If that is missing or ambiguous, its ID.
                           type: string
                           maxLength: 255
                         networkID:
@@ -5692,7 +5692,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6cc6fe5fa3da89a7
+    cinderbank.io/schema-hash: 0439156e7fdc66da
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6030,7 +6030,7 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         network:
-                          description: Name of the network.
+                          description: Name of the network. If that is missing or ambiguous, its ID.
                           type: string
                           maxLength: 255
                         networkID:

@@ -103,7 +103,7 @@ class Port(ApiModel):
     id: CloudID | None = None
     """ID of the port in Neutron."""
     network: Name
-    """Name of the network."""
+    """Name of the network. If that is missing or ambiguous, its ID."""
     network_id: CloudID | None = None
     """ID of the network, whose name need not be unique. Unset before version 0.7.0, or if Neutron could not be read."""
     mac_address: Address = ""

@@ -12,7 +12,7 @@ from typing import TextIO
 from cinderbank.cli import kube_context
 from cinderbank.cli.command import Option, pair_option
 from cinderbank.cli.option_types import ClusterOptions
-from cinderbank.cli.output.sanitize import to_printable
+from cinderbank.cli.output.sanitize import Verbatim, to_printable
 from cinderbank.cli.suggestions import COMMAND, complete_commands, shell_line
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, parse_credentials
@@ -51,6 +51,7 @@ def suggest(arguments: ClusterOptions, *words: str) -> str:
 
 
 def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
+    """Print the lines that have a value. Nothing in a `Verbatim` value is taken for a suggested command."""
     file = file or sys.stdout
     columns = max(shutil.get_terminal_size().columns, 60) if file.isatty() else sys.maxsize
     wrapper = textwrap.TextWrapper(
@@ -60,7 +61,9 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
         if value:
             # NULs keep a command on one line, so that it can be pasted. `to_printable` has removed all other NULs.
             text = COMMAND.sub(lambda found: found[0].replace(" ", "\0"), to_printable(f"{label:<{width - 1}} {value}"))
-            print(*(line.replace("\0", " ") for line in wrapper.wrap(text)), sep="\n", file=file, flush=True)
+            for line in wrapper.wrap(text):
+                shown = line.replace("\0", " ")
+                print(Verbatim(shown) if isinstance(value, Verbatim) else shown, file=file, flush=True)
 
 
 def problem_lines(problem: ObjectProblem) -> list[tuple[str, object]]:

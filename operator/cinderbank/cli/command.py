@@ -27,6 +27,7 @@ from cinderbank.errors import CinderbankError
 Options = TypeVar("Options", bound=CommandOptions)
 T = TypeVar("T")
 
+_MESSAGE_END_CHARACTERS = 400
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)
 
 
@@ -119,6 +120,8 @@ class Parser(argparse.ArgumentParser):
     """An ArgumentParser that exits with EX_USAGE, because argparse's exit code 2 has another meaning here."""
 
     def error(self, message: str) -> NoReturn:
+        if len(message) > 2 * _MESSAGE_END_CHARACTERS:  # it quotes a long value, and the remedy follows that
+            message = f"{message[:_MESSAGE_END_CHARACTERS]}...{message[-_MESSAGE_END_CHARACTERS:]}"
         self.exit(USAGE, f"{self.prog}: {to_printable(message)}\n`{self.prog} --help` shows the options.\n")
 
 

@@ -16,7 +16,7 @@ from cinderbank.cli.backends.interface import Backend, ProjectVolumes
 from cinderbank.cli.backends.select import open_backend
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.get_options import GetOptions
-from cinderbank.cli.output.formats import Row, print_json, print_table, say
+from cinderbank.cli.output.formats import Row, print_json, print_table, say, say_verbatim
 from cinderbank.cli.protection_report import print_retained
 from cinderbank.cli.volume_check import (
     AgeVerdict,
@@ -157,8 +157,10 @@ def _check_ages(
     report = {"problems": [{"name": name, **asdict(problem)} for name, problem in problems.items()]}
     _print_rows(listing, overdue if arguments.problems else rows, arguments, report)
     sys.stdout.flush()
-    for problem in problems.values():
-        say(f"Problem: {problem.message}.")
+    for name, problem in problems.items():
+        # Only the message of a gap can suggest a command. The others begin with a name, which must stay as it is.
+        tell = say if name in listing.disks.gaps else say_verbatim
+        tell(f"Problem: {problem.message}.")
     summary = f"Volumes and root disks: {len(verdicts)} checked, {len(overdue)} overdue."
     say(f"{summary} The check is incomplete." if listing.disks.gaps else summary)
     return FAILED if problems else OK

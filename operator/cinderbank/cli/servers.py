@@ -12,6 +12,7 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say, say_verbatim
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
@@ -167,9 +168,9 @@ def _volume_id_or_placeholder(restore: Raw) -> str:
 
 def print_server(found: ServerSet) -> None:
     server = found.server
-    say(f"Server {server.name} ({server.id}) as it was at {found.site}, {format_time(found.snapshot_at)}:")
+    say_verbatim(f"Server {server.name} ({server.id}) as it was at {found.site}, {format_time(found.snapshot_at)}:")
     flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"
-    lines = [
+    named = [
         ("Flavor:", flavor),
         ("Zone:", server.availability_zone),
         ("Key pair:", server.key_name),
@@ -177,6 +178,6 @@ def print_server(found: ServerSet) -> None:
         *(("Port:", format_port(each)) for each in server.ports),
         *(("Boot volume:" if each.boot else "Volume:", found.label_of(each)) for each in server.volumes),
         ("Root disk:", found.describe_root_disk()),
-        *(("Warning:", text) for text in found.warnings()),
     ]
-    print_labeled(lines, sys.stderr)
+    print_labeled([(label, Verbatim(value or "")) for label, value in named], sys.stderr)
+    print_labeled([("Warning:", text) for text in found.warnings()], sys.stderr)

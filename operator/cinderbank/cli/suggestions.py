@@ -16,6 +16,9 @@ from cinderbank.cli.option_types import BankNameOptions, CloudOptions, ClusterOp
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl|ceph) ([^`]+)`")
+_QUOTED_NAME = r"""(?<!\w)(?P<quote>['"])(?:\\.|(?!(?P=quote))[^\\]){0,1024}(?P=quote)(?!\w)"""
+"""A user's text as `repr` quotes it. An apostrophe follows a letter, and so begins none."""
+_COMMAND_OR_NAME = re.compile(f"{COMMAND.pattern}|{_QUOTED_NAME}")
 _NAMESPACE_FLAGS = frozenset({"-n", "-A", "--all-namespaces"})
 """A command with one of these gets no --namespace."""
 
@@ -27,7 +30,8 @@ def shell_line(words: Iterable[str]) -> str:
 
 def _quote(word: str) -> str:
     if word.isprintable() and "`" not in word:
-        return shlex.quote(word)
+        quoted = shlex.quote(word)
+        return f"'{word}'" if quoted.startswith("=") else quoted  # zsh replaces =NAME by the path of that program
     escaped = (
         c if c.isprintable() and c not in "`'\\" else "".join(f"\\x{byte:02x}" for byte in _bytes_of(c)) for c in word
     )
@@ -39,9 +43,12 @@ def _bytes_of(character: str) -> bytes:
 
 
 def complete_commands(advice: str, arguments: CommandOptions) -> str:
-    """Add the current bank, cloud and cluster options to each command in `advice` that accepts and lacks them."""
+    """Add the current bank, cloud and cluster options to each command in `advice` that accepts and lacks them.
+    What looks like a command within a quoted name stays as it is."""
 
     def add_flags(found: re.Match[str]) -> str:
+        if found["quote"]:
+            return found[0]
         words = found[2].split()
         if "--help" in words or found[1] == "ceph":
             return found[0]
@@ -53,7 +60,7 @@ def complete_commands(advice: str, arguments: CommandOptions) -> str:
         head, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
         return f"{head} {shell_line(extra)}{dashes}{rest}`" if extra else found[0]
 
-    return COMMAND.sub(add_flags, advice)
+    return _COMMAND_OR_NAME.sub(add_flags, advice)
 
 
 def _cluster_flags(arguments: CommandOptions) -> Mapping[str, object]:

@@ -108,6 +108,10 @@ def retry_after_seconds(response: requests.Response) -> float | None:
 
 UNEXPECTED_ANSWER = "UnexpectedAnswer"
 TLS_NOT_TRUSTED = "TLSNotTrusted"
+LOG_IN = "log in to"
+_ACCESS_RULES_ADVICE = (
+    "if an application credential has access rules, they must allow this (docs/clouds.md#access-rules)"
+)
 
 _STATE_TEXTS = re.compile(
     r"status must be|status to be|must be available|must be (in|one of)|current(ly)? (status|state)"
@@ -236,6 +240,9 @@ def error_for_response(response: requests.Response, call: Call, *, quotes_us: bo
     error, reason = _classify(status, text, call, from_service=request_id(response) is not None)
     if quotes_us:
         text = ""
+    if status == 401 and call.verb != LOG_IN:
+        # keystonemiddleware refuses a request that no access rule allows as if the token were invalid.
+        text = "; ".join(filter(None, (text, _ACCESS_RULES_ADVICE)))
     return error(
         f"{call}: HTTP {status}: {text}" if text else f"{call}: HTTP {status}",
         reason=reason,

@@ -90,6 +90,17 @@ class OpenStackNeutron:
                 names[selected[0].needed_text("id")] = name
         return names
 
+    def networks_by_name(self, project_id: str) -> dict[str, set[str]]:
+        """Return the IDs of the project's own networks, by name."""
+        call = Call("list", "networks")
+        params = {"project_id": project_id}
+        ids_by_name: dict[str, set[str]] = {}
+        for each in list_items(self._proxy, self._url("/networks", call), call, key="networks", params=params):
+            network = JsonBody(each, call)
+            if network.text("project_id") == project_id:
+                ids_by_name.setdefault(network.text("name"), set()).add(network.needed_text("id"))
+        return ids_by_name
+
     def create_port(self, name: str, description: str, settings: PortSettings, network: Network) -> PortFacts:
         """Create a port with all its settings in one request. Not idempotent."""
         call = Call("create", f"port {name}", makes=True, bad_request=InvalidSpec)

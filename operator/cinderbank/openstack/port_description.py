@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 
 from cinderbank.backup.server_metadata import MAX_SECURITY_ITEMS, Port, PortSecurity, ServerDescription
 from cinderbank.errors import CinderbankError, Unavailable, Unsupported
@@ -32,7 +32,8 @@ def describe_ports(neutron: OpenStackNeutron, server: ServerDescription, project
 def _read_ports(neutron: OpenStackNeutron, server: ServerDescription, project_id: str) -> ServerDescription:
     in_neutron = neutron.ports(device_id=server.id)
     names = neutron.group_names(project_id)
-    ports = [_with_security(each, _find_port(each, in_neutron), names) for each in server.ports]
+    own_networks = neutron.networks_by_name(project_id)
+    ports = [_with_security(each, _find_port(each, in_neutron), names, own_networks) for each in server.ports]
     if left_out := sorted({each.id for each in in_neutron} - {each.id for each in ports}):
         log.warning(
             "server %s is backed up without its ports %s: Nova shows no address for them, or it has too many",
@@ -54,7 +55,16 @@ def _find_port(port: Port, in_neutron: Sequence[PortFacts]) -> PortFacts:
     return found[0]
 
 
-def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str]) -> Port:
+def _network_label(name: str, network_id: str, own_networks: Mapping[str, Set[str]]) -> str:
+    """Return the name of the network, or else its ID. A restore prefers the project's own network of a name, so the
+    name of a shared network would put the server on another one."""
+    has_namesake = any(each != network_id for each in own_networks.get(name, ()))
+    return name if name and not has_namesake else network_id
+
+
+def _with_security(
+    port: Port, facts: PortFacts, group_names: Mapping[str, str], own_networks: Mapping[str, Set[str]]
+) -> Port:
     settings = facts.settings
     if max(len(settings.group_ids), len(settings.address_pairs)) > MAX_SECURITY_ITEMS:
         raise Unsupported(f"port {facts.id} has more than {MAX_SECURITY_ITEMS} groups or address pairs")
@@ -66,7 +76,7 @@ def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str])
     )
     return Port(
         id=facts.id,
-        network=port.network or settings.network_id,
+        network=_network_label(port.network, settings.network_id, own_networks),
         network_id=settings.network_id,
         mac_address=port.mac_address,
         addresses=port.addresses,

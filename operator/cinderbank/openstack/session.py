@@ -48,7 +48,15 @@ from cinderbank.address_filter import AddressDenied, install_address_filter
 from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, prefix_errors
 from cinderbank.facts import MIB
-from cinderbank.openstack.http import Call, error_for_exception, optional_service, read, sanitize, translate_errors
+from cinderbank.openstack.http import (
+    LOG_IN,
+    Call,
+    error_for_exception,
+    optional_service,
+    read,
+    sanitize,
+    translate_errors,
+)
 from cinderbank.runs.retry import BackoffCurve
 from cinderbank.text_files import decode_text
 
@@ -403,7 +411,7 @@ def connect(
 
 def _login_call(cloud: CloudEntry) -> Call:
     where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
-    return Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)
+    return Call(LOG_IN, where, bad_request=InvalidSpec, not_found=AuthRefused)
 
 
 def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: CloudEntry) -> None:

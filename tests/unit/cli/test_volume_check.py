@@ -195,3 +195,9 @@ def test_a_catalog_may_lack_nova_only_if_there_are_no_servers(back_up, check, cl
 def test_wrong_options_are_refused(bank_file, words):
     code, _, err = ended(f"get {words}")
     assert code == 64 and "--max-age" in err
+
+
+def test_a_name_is_not_taken_for_advice(back_up, check, cloud):
+    back_up(1, OTHER)
+    name = cloud.things["volumes"][VOLUME]["name"] = "a `cinderbank bank list` b"
+    assert f"Problem: volume {name} (" in check(1, "--bank ./bank.yaml").err

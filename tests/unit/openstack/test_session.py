@@ -72,6 +72,7 @@ def test_wrong_credentials(cloud: Cloud, connect_to: Connect) -> None:
         connect_to()
     assert refused.value.status_code == 401
     assert "requires authentication" in refused.value.message
+    assert "access rules" not in refused.value.message
     assert PASSWORD not in refused.value.message
 
 
@@ -282,3 +283,10 @@ def test_what_is_no_openstack_service_is_not_repeated(cloud: Cloud, connect_to: 
     with pytest.raises(Forbidden, match="HTTP 403: Forbidden") as refused:
         OpenStackCinder(connection).volume_types()
     assert "10.1.2.3" not in refused.value.message
+
+
+def test_a_401_after_a_login_mentions_access_rules(cloud, connect_to):
+    image_id = ImageId("11111111-2222-4333-8444-555555555555")
+    cloud.glance("GET", f"/images/{image_id}", Answer(401, {"message": "requires authentication"}))
+    with pytest.raises(AuthRefused, match="access rules"):
+        OpenStackGlance(connect_to()).show(image_id)

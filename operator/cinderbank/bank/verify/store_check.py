@@ -17,6 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
+from http import HTTPStatus
 from itertools import islice
 
 from cinderbank.bank import layout
@@ -26,7 +28,7 @@ from cinderbank.bank.format.records import to_json
 from cinderbank.bank.object_lock.locks import require_locking
 from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row
 from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_on_exit, delete_or_raise, touch
-from cinderbank.errors import Forbidden, StoreFull, Unsupported
+from cinderbank.errors import Forbidden, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import StoreCapabilities
 from cinderbank.time_format import format_time
 
@@ -249,11 +251,25 @@ def probe(store: ObjectStore, site: str) -> StoreCapabilities:
     return StoreCapabilities(read, listed, deleted, conditional)
 
 
+def _race(store: ObjectStore, key: str, body: bytes) -> bool | None:
+    """Return whether this PUT has created the object, or None if it was throttled, and so has lost. Cloudflare R2
+    allows one write to a key in each second."""
+    try:
+        return store.put(key, body, if_absent=True)
+    except Unavailable as error:
+        if error.status_code != HTTPStatus.TOO_MANY_REQUESTS:
+            raise
+        return None
+
+
 def _is_create_atomic(store: ObjectStore, key: str) -> bool:
     """Create one key many times at once. Returns True when at most one request succeeded, and its content is stored."""
     bodies = [f"{number} {key}".encode() for number in range(RACING_PUTS)]
     with ThreadPoolExecutor(RACING_PUTS, thread_name_prefix="race") as pool:
-        won = list(pool.map(lambda body: store.put(key, body, if_absent=True), bodies))
+        won = list(pool.map(partial(_race, store, key), bodies))
+    if all(each is None for each in won):
+        # Nothing is proven, and nothing is stored to compare with. This request raises if the store still throttles.
+        won[0] = store.put(key, bodies[0], if_absent=True)
     winners = [body for body, first in zip(bodies, won, strict=True) if first]
     # None may succeed: when the response to the first one was lost, its retry finds that the object exists.
     return len(winners) <= 1 and store.get(key, MAX_CONTROL_BYTES) in (winners or bodies)

@@ -13,6 +13,7 @@ from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import Unsupported
+from cinderbank.stores.s3.aws_hosts import partition_of
 from cinderbank.stores.s3.bucket_policy import access_policy, lifecycle_configuration
 
 
@@ -54,6 +55,7 @@ def policy(arguments: PolicyOptions) -> int:
 
         spec = BackupBankSpec.read(find_bank(cluster_of(arguments), arguments.bank.name)[0]["spec"], "spec")
         bucket, prefix, site, read_only = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
+        partition = partition_of(spec.s3.endpoint, spec.s3.region or "")
         lock = LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None
         if is_shared := bool(spec.cluster_bank):  # all namespaces share the credentials and the lifecycle rule
             prefix = prefix.rpartition("/")[0]
@@ -66,12 +68,13 @@ def policy(arguments: PolicyOptions) -> int:
                 reason="BankFeatureMissing",
             )
         bucket, prefix, site, read_only = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
+        partition = partition_of(file.endpoint, file.region)
         lock = LockSetting(file.lock.mode, file.lock.days) if file.lock else None
     folder, writer = prefix.strip("/"), None if read_only or arguments.read_only else site
     if arguments.lifecycle:
         document = lifecycle_configuration(folder)
     else:
-        document = access_policy(bucket, folder, writer, lock, arguments.principal)
+        document = access_policy(bucket, folder, writer, lock, arguments.principal, partition)
         if is_shared and writer:  # allow the same writes in the bank of every namespace
             resources = {each["Sid"]: each["Resource"] for each in document["Statement"]}
             root = resources["Read"][0].removesuffix("*")

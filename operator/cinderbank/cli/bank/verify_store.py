@@ -17,6 +17,11 @@ from cinderbank.cli.output.formats import camel_case
 from cinderbank.client.diagnostics.s3_permissions import exposure_findings, probe_exposure
 from cinderbank.stores.s3.store import S3Store
 
+VERSIONS_NOTE = (
+    "The bucket keeps old versions, so garbage collection frees space only if it has the lifecycle rule that"
+    " `cinderbank bank policy --lifecycle` prints (docs/locks.md#add-a-lifecycle-rule)."
+)
+
 
 @dataclass(frozen=True, kw_only=True)
 class VerifyStoreOptions(BankOptions, OutputOptions):
@@ -43,8 +48,11 @@ def verify_store(arguments: VerifyStoreOptions) -> int:
         risks = [
             "Anyone who can write to this directory can destroy every backup. Immutable backups need S3 Object Lock."
         ]
+        notes = []
         if isinstance(store, S3Store):
-            risks = [each.text for each in exposure_findings(probe_exposure(bank, store, writes=True), "this bank")]
+            exposure = probe_exposure(bank, store, writes=True)
+            risks = [each.text for each in exposure_findings(exposure, "this bank")]
+            notes = [VERSIONS_NOTE] if exposure.has_versions else []
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),
@@ -53,12 +61,12 @@ def verify_store(arguments: VerifyStoreOptions) -> int:
     tested = None if health.capabilities is None else asdict(health.capabilities)
     document["capabilities"] = tested and {camel_case(name): is_supported for name, is_supported in tested.items()}
     if arguments.output == "json":
-        formats.print_json({**document, "problems": list(health.problems), "keys": risks})
+        formats.print_json({**document, "problems": list(health.problems), "keys": risks, "notes": notes})
     else:
         formats.print_fields(document)
         if tested is None:
             print("the bank is read-only here: nothing was written, so the store was not tested")
-        print(*risks, sep="\n")
+        print(*risks, *notes, sep="\n")
         for problem in health.problems:
             print(problem, file=sys.stderr)
     return UNFIT if health.is_unfit else OK

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 REGION = r"(?:[a-z]{2}|eusc)(?:-[a-z]+)+-\d+"
 _S3 = re.compile(
@@ -11,6 +12,7 @@ _S3 = re.compile(
     r"(?:\.vpce)?\.amazonaws\.(?:com|com\.cn|eu)",
     re.ASCII,
 )
+_PARTITIONS = {"cn-": "aws-cn", "us-gov-": "aws-us-gov", "eusc-": "aws-eusc"}
 
 
 class S3Host(NamedTuple):
@@ -25,6 +27,18 @@ def parse_s3_host(host: str) -> S3Host | None:
     """Parse a host name of Amazon S3. Return None for any other, including a load balancer or a server in EC2."""
     found = _S3.fullmatch(host)
     return found and S3Host(found["region"] or "", bool(found["fips"]), not found["label"])
+
+
+def partition_of(endpoint: str, region: str) -> str:
+    """Return the partition in the ARNs of a bucket. Other stores than Amazon S3 use `aws`, whatever their region."""
+    try:
+        host = parse_s3_host(urlsplit(endpoint).hostname or "")
+    except ValueError:
+        host = None
+    if host is None:
+        return "aws"
+    region = host.region or region
+    return next((name for prefix, name in _PARTITIONS.items() if region.startswith(prefix)), "aws")
 
 
 def regional_host(service: str, region: str, *, is_fips: bool = False, is_dualstack: bool = False) -> str:

@@ -15,12 +15,17 @@ Document = dict[str, Any]
 
 
 def access_policy(
-    bucket: str, folder: str, site: str | None, lock: LockSetting | None, principal: str | None = None
+    bucket: str,
+    folder: str,
+    site: str | None,
+    lock: LockSetting | None,
+    principal: str | None = None,
+    partition: str = "aws",
 ) -> Document:
     """Return the policy of a site that backs up; with None for `site`, of one that only restores. With a `principal` it
     is a bucket policy, else the policy of a user or role."""
     tenant, _, name = bucket.rpartition(":")
-    bucket_arn = f"arn:aws:s3::{tenant}:{name}"
+    bucket_arn = f"arn:{partition}:s3::{tenant}:{name}"
     root = f"{bucket_arn}/{_escape(folder)}/" if folder else f"{bucket_arn}/"
     bucket_actions = ["ListBucket", "ListBucketVersions", "GetBucketVersioning", "GetBucketObjectLockConfiguration"]
     statements = [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from dataclasses import replace
+from itertools import count
 
 import pytest
 
@@ -12,7 +13,7 @@ from cinderbank.bank.format.chunk import max_object_bytes
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Body
 from cinderbank.bank.verify.store_check import RACING_PUTS, require_consistent_store, validate, validate_reads
-from cinderbank.errors import CinderbankError, Forbidden, StoreFull, Unsupported
+from cinderbank.errors import CinderbankError, Forbidden, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import StoreCapabilities
 from tests.fakes.backups import bank_on
 from tests.fakes.object_store import MemoryStore
@@ -192,3 +193,17 @@ def test_any_failure_reaches_the_caller(verb: str) -> None:
     store.fail_next(verb)
     with pytest.raises(CinderbankError):
         validate(bank_on(store))
+
+
+@pytest.mark.parametrize("throttled", [RACING_PUTS - 1, RACING_PUTS], ids=["all but one", "all"])
+def test_a_throttled_racer_has_lost(throttled):
+    class Throttling(MemoryStore):
+        def put(self, key, body, if_absent=False):
+            is_racer = if_absent and bytes(body).endswith(f" {key}".encode())
+            if is_racer and next(racers.setdefault(key, count())) < throttled:
+                raise Unavailable("too many writes to one key", reason="BankUnavailable", status_code=429)
+            return super().put(key, body, if_absent)
+
+    racers = {}
+    assert validate(bank_on(Throttling())).capabilities == ALL
+    assert racers

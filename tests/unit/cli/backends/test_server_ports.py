@@ -74,6 +74,7 @@ def test_names_keep_their_spaces_and_are_not_taken_for_advice(nova):
     _, err = command(f"restore --server '{name}' --yes --bank ./bank")
     words = shlex.split(re.search("openstack .* server create .*", err)[0])
     assert {name, f"--network={name}", f"--security-group={name}", f"--key-name={name}"} <= set(words)
+    assert "`cinderbank bank list --" not in err
 
 
 @pytest.mark.nightly
@@ -95,3 +96,14 @@ def test_version_0_5_0_and_this_one_restore_the_servers_of_each_other(nova, shop
     released(BACK_UP)
     assert "openstack port set" in command(RESTORE)[1]
     assert newest_wiring(nova) == [("wan", []), ("lan", [])]
+
+
+def test_a_shared_network_is_not_replaced_by_the_projects_own_of_that_name(nova):
+    shared = nova.neutron.add_network("net", project_id="another")
+    nova.neutron.add_network("net")
+    nova.neutron.add_group("web")
+    nova.add("shop", image="", ports=[nova.neutron.add_port(shared["id"], ["web"])])
+    command(BACK_UP)
+    command(RESTORE)
+    [_, server_id] = nova.servers
+    assert [port["network_id"] for port in nova.ports_of(server_id)] == [shared["id"]]

@@ -15,6 +15,7 @@ from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.cli.bank_config.file import BankFile, open_bank
+from cinderbank.cli.command import run_reporting_errors
 from cinderbank.cli.exit_codes import exit_code
 from cinderbank.errors import (
     AuthRefused,
@@ -338,3 +339,46 @@ def test_an_export_of_an_encrypted_volume_says_that_it_is_ciphertext(
     assert (tmp_path / "volume.luks").read_bytes() == escrowed.CONTENT
     for form in escrowed.forms():
         assert form not in (said.out + said.err).encode()
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "region", "partition"),
+    [
+        ("s3.eu-west-3.amazonaws.com", "", "aws"),
+        ("s3.cn-north-1.amazonaws.com.cn", "", "aws-cn"),
+        ("s3-fips.us-gov-west-1.amazonaws.com", "", "aws-us-gov"),
+        ("s3.amazonaws.com", "us-gov-east-1", "aws-us-gov"),
+        ("s3.eusc-de-east-1.amazonaws.eu", "", "aws-eusc"),
+        ("s3.example.org", "cn-north-1", "aws"),
+    ],
+)
+def test_a_policy_names_the_partition_of_its_bucket(bank_file, capsys, endpoint, region, partition):
+    bank_file.write_text(json.dumps({"endpoint": f"https://{endpoint}", "bucket": "backups", "region": region}))
+    assert bank_command("policy") == 0
+    assert set(re.findall(r"arn:([^:]*):s3:::backups", capsys.readouterr().out)) == {partition}
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+def test_verify_store_says_that_a_versioned_bucket_needs_the_lifecycle_rule(bank, capsys, is_versioned):
+    answer = bank.answer
+
+    def answer_with_version(request):
+        found = answer(request)
+        return s3_server.Answer(found.status, found.body, {**found.headers, "x-amz-version-id": "v1"})
+
+    if is_versioned:
+        bank.answer = answer_with_version
+    assert bank_command("verify-store") == 0
+    assert ("bank policy --lifecycle" in capsys.readouterr().out) == is_versioned
+
+
+def test_a_lack_of_memory_is_explained(capsys):
+    assert run_reporting_errors("bank import", lambda: len(bytearray(1 << 60))) == 75
+    assert "ulimit -d" in capsys.readouterr().err
+
+
+def test_a_long_value_is_not_quoted_whole(bank_file, capsys):
+    with pytest.raises(SystemExit):
+        cli.main(["get", "volumes", "--max-age", "x" * 100_000])
+    said = capsys.readouterr().err
+    assert len(said) < 1000 and "--max-age" in said and "not a duration" in said

@@ -171,3 +171,16 @@ def test_without_a_kubeconfig_the_bank_file_is_offered(printed, monkeypatch, lin
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     code, text = printed(*line.split())
     assert code == 64 and "--bank FILE" in text and "KUBECONFIG" in text
+
+
+def test_a_word_that_zsh_would_take_for_a_program_is_quoted():
+    assert shell_line(["=ls", "--bank=a", "=a b"]) == "'=ls' --bank=a '=a b'"
+
+
+@pytest.mark.parametrize(
+    "name", ["`cinderbank bank list`", "it's `cinderbank bank list`", "'\"\\ `cinderbank bank list`"]
+)
+def test_only_the_advice_beside_a_quoted_name_is_completed(name):
+    arguments = parse("bank list", registry.load("bank list"), ["--bank", "b.yaml"])
+    text = f"the bank's volume {name!r} is the teams' own; run `cinderbank bank check` for 'db'"
+    assert complete_commands(text, arguments) == text.replace("bank check`", "bank check --bank=b.yaml`")

@@ -5,14 +5,16 @@ CINDERBANK_WRITE_REFUSALS=1 writes the table into the page.
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from urllib3.exceptions import NewConnectionError
 
 from cinderbank.errors import CinderbankError, Permanent, Retryable, StoreFull
-from cinderbank.stores.s3.errors import ERROR_TABLE, NOT_S3, UNKNOWN, S3ErrorKind, classify_error
+from cinderbank.stores.s3.errors import ERROR_TABLE, NOT_S3, UNKNOWN, S3ErrorKind, classify_error, problem_of_exception
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
 
@@ -138,3 +140,11 @@ def test_the_page_shows_the_table() -> None:
         text = before + rows() + after
         PAGE.write_text(text)
     assert rows() in text
+
+
+def test_too_many_open_files_are_not_taken_for_an_unreachable_store():
+    failure = NewConnectionError(None, "no connection")
+    failure.__cause__ = OSError(errno.EMFILE, "Too many open files")
+    problem = problem_of_exception(failure)
+    assert "ulimit -n" in problem.text
+    assert problem.may_be_overload
