@@ -9,6 +9,7 @@ import hashlib
 import json
 import math
 import random
+import re
 import subprocess
 import threading
 import time
@@ -124,8 +125,7 @@ class Commands:
 
     def copies(self, gate: RoughGate) -> None:
         prefix = f"copy-{urlsplit(gate.url).port}"
-        [commit] = [key for key in self._store.sizes("source/") if "/seals/" in key]
-        backup_id = commit.rpartition("/")[2].partition(".")[0]
+        [backup_id] = set(re.findall(r"/seals/(\w{26})\.", " ".join(self._store.sizes("source/"))))
         gate.arm()
         self._run(f"copy {backup_id} --create --from {self._bank('source', gate)} --to {self._bank(prefix, gate)}")
         self._require_disk_in(self._bank(prefix))

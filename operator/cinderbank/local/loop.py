@@ -9,7 +9,7 @@ a person has one of two results:
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
 Other errors have the same results after `MAX_TRIES`, except in the middle of a run: there runs/wait_limits.py limits
-them. An outage of the bank is also waited out before, until the run is Stalled. A backup whose bank stays full is
+them. An outage of the bank is waited out at any stage, until the run is Stalled. A backup whose bank stays full is
 cleaned up and Failed at any stage: its own chunks may be what fills the disk.
 
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
@@ -286,8 +286,9 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, *, forgets_failu
         return 0.0
     is_transient = not needs_human(error.reason, retryable=error.retryable)
     is_transient |= run.is_backup and error.reason == QUOTA_TOO_SMALL
-    is_bank_away = error.reason == "BankUnavailable"  # it has answered before, when the command opened it
-    if is_transient and (is_under_way or is_bank_away or memory.failures < MAX_TRIES):
+    # The bank has answered when the command opened it, so its endpoint is right.
+    waits_for_bank = error.reason == "BankUnavailable" and not run.is_canceled and not is_long_delayed(memory)
+    if is_transient and (is_under_way or waits_for_bank or memory.failures < MAX_TRIES):
         return result.requeue_after_seconds
     return _fail_or_stop(run, result, RunOutcome(Phase.FAILED, error.reason, error.message, error.at))
 

@@ -38,14 +38,15 @@ class Tries:
         self._retries = retries
         self._patience = patience
         self._endpoint = endpoint
-        self._is_clean_up = patience.is_over
+        self.is_clean_up = patience.is_over
+        """True if the request began after the waits had ended."""
         self._failures = 0
         self._failing_since: float | None = None
 
     @property
     def _is_abandoned(self) -> bool:
         """True if the request is part of the work that has ended, during an outage, since the request began."""
-        return not self._is_clean_up and self._patience.has_given_up()
+        return not self.is_clean_up and self._patience.has_given_up()
 
     def raise_if_abandoned(self) -> None:
         """Call it before each try: dozens of requests may be queued for one slot, and each could wait for a time-out."""
@@ -72,7 +73,7 @@ class Tries:
     def pause(self) -> bool:
         """Pause after a failure, if the request has one of its few tries left. Return False if it has none."""
         self._failures += 1
-        tries = min(self._retries.tries, SHORT_TRIES) if self._is_clean_up else self._retries.tries
+        tries = min(self._retries.tries, SHORT_TRIES) if self.is_clean_up else self._retries.tries
         if self._failures >= tries or self._is_abandoned:
             return False
         self._retries.sleep(self._retries.pause_seconds(self._failures))

@@ -108,8 +108,9 @@ class S3Store(VersionedStore):
         )
         self._patience = patience or Patience(0)
         self._http = S3Requests(location, self._keys.current, bandwidth, self._patience.has_given_up)
+        self._in_flight: set[Tries] = set()
         if patience is not None:
-            patience.aborts.append(self._http.abort)
+            patience.aborts.append(self._abort_work)
         self._location = location
         self._source = credentials.source
         self._root = f"{location.folder}/" if location.folder else ""
@@ -129,9 +130,14 @@ class S3Store(VersionedStore):
         self._has_listed = False
         self._listed_at: datetime | None = None
 
+    def _abort_work(self) -> None:
+        """Break off the requests in flight, unless they all belong to the clean-up, whose bulk deletes may be slow."""
+        if not all(each.is_clean_up for each in tuple(self._in_flight)):
+            self._http.abort()
+
     def close(self) -> None:
         with suppress(ValueError):  # it has no patience of a caller, or is closed twice
-            self._patience.aborts.remove(self._http.abort)
+            self._patience.aborts.remove(self._abort_work)
         self._http.close()
         self._keys.close()
 
@@ -562,6 +568,7 @@ class S3Store(VersionedStore):
             with self.limiter.request(sent_bytes) if self.limiter else nullcontext(RequestOutcome()) as outcome:
                 tries.raise_if_abandoned()
                 try:
+                    self._in_flight.add(tries)
                     keys = self._keys.current()
                     found = call()
                     self._keys.worked(keys)
@@ -575,6 +582,8 @@ class S3Store(VersionedStore):
                     if problem is None:
                         raise
                     outcome.is_slow_down = problem.may_be_overload
+                finally:
+                    self._in_flight.discard(tries)
             self._http.learnt_region(problem.region)
             failure = problem.to_domain(verb, key, self.where(), self._source)
             if problem.try_again:

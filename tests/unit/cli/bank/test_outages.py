@@ -308,3 +308,22 @@ def test_a_stream_of_glance_that_breaks_after_a_wait_is_an_outage(s3, clock, ste
         step()
     assert isinstance(raised.value, expected)
     assert (raised.value.reason in OUTAGE_REASONS) == (expected is Unavailable)
+
+
+def test_an_interruption_breaks_off_the_work_but_not_a_slow_cleanup(s3):
+    patience = Patience(PATIENCE_SECONDS)
+    is_interrupted = []
+
+    def end_grace(request):
+        if not is_interrupted:
+            is_interrupted.append(True)
+            patience.interrupt()
+        for abort in patience.aborts:
+            abort()
+
+    with closing(S3Store(s3.location(), CREDENTIALS, patience=patience)) as store:
+        store.put("key", b"value")
+        s3.rules.append(end_grace)
+        with pytest.raises(Unavailable, match="interrupted"):
+            store.get("key", 5)
+        assert store.get("key", 5) == b"value"
