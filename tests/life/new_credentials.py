@@ -8,6 +8,7 @@ from tests.life.mishaps import BACKUP, Shop
 
 def prepare(clock, folder):
     shop = Shop(clock, folder)
+    shop.site.exact_seconds = HOUR
     shop.site.run(2 * HOUR)  # Secrets that stay unchanged are read less and less often
     return shop
 

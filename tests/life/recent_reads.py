@@ -5,7 +5,7 @@ from collections import Counter
 
 from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
 from cinderbank.errors import Unavailable
-from cinderbank.kube.paths import object_path, persistent_volume_path
+from cinderbank.kube.paths import object_path, persistent_volume_path, secret_path
 from tests.fakes.faults import Crash
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import plural_of
@@ -277,3 +277,22 @@ def an_unreported_cancel_ends_a_long_job(site):
     _cancel(site)
     site.run(2 * MAX_AGE_SECONDS)
     assert not site.jobs["transfer"].running
+
+
+def _continues_when_back(site, secret):
+    site.exact_seconds = HOUR
+    site.kube.drop(secret_path(site.operator_namespace, secret))
+    _create_backup(site)
+    site.run(42 * MINUTE)
+    assert _status(site)["phase"] == "Pending"
+    site.add_secret(site.operator_namespace, secret, SECRETS[secret])
+    site.run(MINUTE + 5)
+    assert _status(site)["phase"] != "Pending", _status(site)
+
+
+def a_backup_continues_within_a_minute_when_the_cluster_has_cloud_credentials_again(site):
+    _continues_when_back(site, "openstack")
+
+
+def a_backup_continues_within_a_minute_when_the_cluster_has_s3_credentials_again(site):
+    _continues_when_back(site, "bank")

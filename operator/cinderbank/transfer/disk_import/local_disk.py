@@ -146,7 +146,7 @@ class _InputFile:
         return buffer[:filled]
 
     def _wait_for_input(self) -> None:
-        """Wait in short turns. Python runs a signal's handler only between system calls, and a signal that came just
+        """Wake up regularly. Python runs a signal's handler only between system calls, and a signal that came just
         before a call, or to another thread, does not end it. So a read of a silent pipe could miss Ctrl-C for ever."""
         while not select.select([self.descriptor], [], [], _SIGNAL_CHECK_SECONDS)[0]:
             pass
