@@ -138,7 +138,9 @@ class ComputeApi:
                 return Answer(body={"interfaceAttachments": shown})
             case "POST", ["action"]:
                 image = {"status": "active", "disk_format": "vdi", "size": len(IMAGE), "virtual_size": GIB}
-                image_id = self.cloud._add("images", image | request.json["createImage"])["id"]
+                asked = request.json["createImage"]
+                image |= {"name": asked["name"], "instance_uuid": server["id"], **asked.get("metadata", {})}
+                image_id = self.cloud._add("images", image)["id"]
                 self.cloud._uploads[image_id] = IMAGE
                 return Answer(202, {"image_id": image_id})
         return _refusal(404, "The resource could not be found.")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
@@ -29,7 +29,7 @@ class FakeNova:
     def has_root_disk(self, server: ServerFacts) -> bool:
         return server.has_image and server.id in self.cloud.root_disks
 
-    def create_image(self, server_id: str, name: str) -> ImageId:
+    def create_image(self, server_id: str, name: str, properties: Mapping[str, str] | None = None) -> ImageId:
         """`turn_out("root image", ...)`: "gone" if the upload fails, and "queued" if Nova abandons the image."""
         cloud = self.cloud
         with cloud.faults.effect("create_root_image"):
@@ -43,6 +43,7 @@ class FakeNova:
                 image_id, name, "queued", disk.content, size_bytes, *times, disk.disk_format
             )
             image.properties = {"instance_uuid": server_id, "image_type": "snapshot", "user_id": "u", **disk.properties}
+            image.properties |= properties or {}
             disk.copied_until, disk.images_made = cloud.after(cloud.upload_seconds), disk.images_made + 1
             active_at = disk.copied_until
             if cloud.import_seconds is not None:

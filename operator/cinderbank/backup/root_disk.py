@@ -348,8 +348,9 @@ class CreateRootImage(Effect):
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         name = intents.root_image_name(required(memory.backup_id))
+        properties = {intents.OWNER_PROPERTY: o.request.owner} if o.request.owner else None
         try:
-            image_id = required(context.nova)().create_image(self.server_id, name)
+            image_id = required(context.nova)().create_image(self.server_id, name, properties)
         except (Forbidden, OverQuota) as error:
             if isinstance(error, OverQuota) and _has_temporary_images(o, context):
                 raise

@@ -94,6 +94,8 @@ class BackupRequest(Request):
     root_disk_of: str | None = None
     """The ID of a server. `volume_id` is then that of its root disk."""
     root_disk_volume_type: str | None = None
+    owner: str = ""
+    """The value of `intents.OWNER_TAG`. Empty in a cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -336,10 +338,10 @@ class DeleteFromBank(Effect):
 
 def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
     owner = f"{o.identity.namespace}/{o.identity.name}"
-    return {
-        "description": f"temporary, for VolumeBackup {owner}",
-        "metadata": {intents.BACKUP_TAG: backup_id, **intents.TEMPORARY},
-    }
+    metadata = {intents.BACKUP_TAG: backup_id, **intents.TEMPORARY}
+    if o.request.owner:
+        metadata[intents.OWNER_TAG] = o.request.owner
+    return {"description": f"temporary, for VolumeBackup {owner}", "metadata": metadata}
 
 
 @contextmanager

@@ -19,6 +19,7 @@ from uuid import uuid4
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.absence import AbsenceProof
+from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.catalog.search import BackupSearch, read_point
 from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
@@ -36,12 +37,21 @@ from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.format.records import BankHeader, BaseRef, SessionIntent
 from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance import deletion
+from cinderbank.bank.maintenance.references import DEAD_AFTER
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.metadata.state import observe, site_of
 from cinderbank.bank.object_lock.locks import KeyLockingStore, LockSetting, require_locking
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, TimedStore, delete_on_exit, is_empty
+from cinderbank.bank.store.consistency import MAX_LISTING_LAG
+from cinderbank.bank.store.interface import (
+    MAX_CONTROL_BYTES,
+    ObjectStore,
+    TimedStore,
+    delete_on_exit,
+    is_empty,
+    is_older,
+)
 from cinderbank.bank.store.versions import HISTORY_ADVICE, VersionedStore, as_versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, SelectedBackup, Selection, VolumeId
@@ -367,6 +377,22 @@ class StoredBank:
     def observe(self, site: str, backup_id: BackupId) -> BankFacts:
         self.open()
         return observe(self.store, site, backup_id, self.keys)
+
+    def is_session_over(self, backup_id: BackupId, seen_at: datetime | None) -> bool:
+        """Return True if this site's backup is committed or ended, or has been silent for so long that garbage
+        collection would end it. `seen_at` is its last sign of life outside the bank; None if that is unknown. Read-only."""
+        self.open()
+        store = self.store
+        if state.read_commit(store, self.site, backup_id) or state.has_tombstone(store, self.site, backup_id):
+            return True
+        now = store.read_server_time() or self.now()
+        # A stale listing shows the time of an earlier heartbeat.
+        limit = DEAD_AFTER + (MAX_LISTING_LAG if store.has_stale_listings() else timedelta())
+        signs = [begun_at(backup_id), seen_at]
+        for key in (layout.intent(self.site, backup_id), layout.heartbeat(self.site, backup_id)):
+            if store.head(key) is not None:
+                signs.append(next((row.last_modified for row in store.list_keys(key) if row.key == key), None))
+        return all(is_older(each, limit, now) for each in signs)
 
     def previous(self, site: str, volume_id: VolumeId) -> BackupDescription | None:
         self.open()

@@ -42,6 +42,7 @@ from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.objects import Key
 from cinderbank.kube.set_index import SetIndex, SetView
 from cinderbank.lineage import PROJECT_TAG, SET_SIZE_TAG
+from cinderbank.local.leftovers import owner_tag
 from cinderbank.local.records import NAMESPACE, NOT_WRITTEN, FileRecords
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
@@ -78,6 +79,8 @@ CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + ORDERED_CLEANUP_SECONDS
 SLOW_POLL_SECONDS = 2.0
 """The shortest wait of a run without a slot, because there may be many of them."""
 FLATTENING_POLL_SECONDS = 10.0
+WAITING_HEARTBEAT_SECONDS = 3600.0
+"""Far less than the day of silence after which another command deletes the temporary resources of a backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +193,12 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
         for run in scheduler.advance(clock.now()):
             _reserve_quota(quota, run, contexts[run])
         access, read_at = site.access, time.monotonic()
+        owner = owner_tag(site.bank)
+        beats_at = 0.0
         while active := scheduler.advance(clock.now()):
+            if time.monotonic() >= beats_at:
+                _send_heartbeats(site.bank, runs)
+                beats_at = time.monotonic() + WAITING_HEARTBEAT_SECONDS
             if site.reread is not None and time.monotonic() - read_at >= REREAD_SECONDS:
                 with suppress(CinderbankError, OSError):  # the source of the keys may be half written
                     access = site.reread()
@@ -203,7 +211,7 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
                     continue
                 canceled[run] = run.is_canceled
                 woken.discard(run)
-                seconds = _reconcile_run(run, contexts[run], forgets_failures=is_first)
+                seconds = _reconcile_run(run, contexts[run], owner, forgets_failures=is_first)
                 _reserve_quota(quota, run, contexts[run])
                 _index_members(sets, run)
                 if seconds is None and _is_flattening(run):
@@ -221,6 +229,16 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
             next_at = min(0.0 if run in woken else due_at.get(run, 0.0) for run in active)
             if (idle_seconds := next_at - time.monotonic()) > 0:
                 time.sleep(min(idle_seconds, MAX_PAUSE_SECONDS))
+
+
+def _send_heartbeats(bank: StoredBank, runs: Sequence[FileRecords]) -> None:
+    """Show that these backups still need their resources. One that waits for a slot or for quota sends no heartbeat
+    itself, and the member of a set does not even have a session then."""
+    for run in runs:
+        memory = run.memory
+        if run.is_backup and memory.backup_id and memory.outcome is None and intents.has_created(memory):
+            with suppress(CinderbankError):  # the backups themselves report a bank that fails
+                bank.heartbeat(memory.backup_id)
 
 
 def _reserve_quota(quota: Reservations[FileRecords], run: FileRecords, context: ReconcileContext) -> None:
@@ -252,13 +270,14 @@ def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords
     )
 
 
-def _reconcile_run(run: FileRecords, context: ReconcileContext, *, forgets_failures: bool) -> float | None:
+def _reconcile_run(run: FileRecords, context: ReconcileContext, owner: str, *, forgets_failures: bool) -> float | None:
     """Reconcile a run once. Return the seconds until the next time, or None if this command is done with the run."""
     kind: RunKind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if isinstance(record.request, BackupRequest) and context.project:
         size = {SET_SIZE_TAG: str(record.request.set.size)} if record.request.set else {}
-        record = replace(record, request=replace(record.request, maker_tags={PROJECT_TAG: context.project, **size}))
+        request = replace(record.request, maker_tags={PROJECT_TAG: context.project, **size}, owner=owner)
+        record = replace(record, request=request)
     if forgets_failures:
         fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
         record = replace(record, memory=fresh)

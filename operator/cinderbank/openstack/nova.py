@@ -86,11 +86,13 @@ class OpenStackNova:
         first = (VolumeId(each.id("volumeId")) for each in attachments if is_first_disk(each.text("device")))
         return all(volume and not volume.bootable for volume in map(self._cinder.find_volume, first))
 
-    def create_image(self, server_id: str, name: str) -> ImageId:
+    def create_image(self, server_id: str, name: str, properties: Mapping[str, str] | None = None) -> ImageId:
         call = Call("create", f"an image of server {server_id}", makes=True)
         url = self._url(f"/servers/{require_uuid(server_id, 'server')}/action", call)
         Token(self._session).freshen()  # Nova uploads with it, maybe much later
-        body = {"createImage": {"name": name}}
+        body: dict[str, Any] = {"createImage": {"name": name}}
+        if properties:
+            body["createImage"]["metadata"] = dict(properties)
         response = write(self._proxy, "POST", url, call, body, MICROVERSION, expected=(202, 500))
         if response.status_code == 500:
             error = error_for_response(response, call)

@@ -257,7 +257,7 @@ class Nova(Protocol):
     def has_root_disk(self, server: ServerFacts) -> bool:
         """Return True if the server boots from a local disk instead of a volume. An error is never a guess."""
 
-    def create_image(self, server_id: str, name: str) -> ImageId:
+    def create_image(self, server_id: str, name: str, properties: Mapping[str, str] | None = None) -> ImageId:
         """Begin to copy the root disk into a new private image, which Nova deletes if that fails. Not idempotent. Also
         raises Conflict (the server's state or task), SourceGone, OverQuota."""
 

@@ -269,7 +269,7 @@ def clean_up_after_success(o: RestoreObserved) -> Step | None:
 def _delete_image(o: RestoreObserved) -> Step | None:
     """Return the step that deletes the temporary image, which Glance refuses while the new volume is its clone
     (docs/adr/0014-images-in-ceph.md). If the VolumeRestore is deleted meanwhile, onDelete Delete deletes the volume
-    first. Detach tries once more, and then leaves the image with an Event that explains how to delete it."""
+    first. Detach tries once more, and then leaves the image to controllers/runs/left_images.py."""
     step = delete_uploaded_images(o)
     refusal = o.memory.last_error
     if step is None or refusal is None or refusal.reason != IMAGE_IN_USE:

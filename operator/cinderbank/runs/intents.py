@@ -10,7 +10,8 @@ An overloaded service may carry out a request much later still. So each unanswer
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Any
@@ -269,6 +270,12 @@ BACKUP_TAG = "cinderbank.io/backup-id"
 TEMPORARY = {"cinderbank.io/temporary": "true"}
 """On the same resources, so that one request lists those of all backups."""
 
+OWNER_TAG = "cinderbank.io/owner"
+"""On the same resources of a backup without Kubernetes: its site and its bank. See local/leftovers.py."""
+
+OWNER_PROPERTY = "owner_specified.cinderbank.owner"
+"""The same on the image of a root disk. Nova refuses a slash, and clouds leave this prefix to their users."""
+
 CREATOR_TAG = "cinderbank.io/backup-uid"
 """On a snapshot that may be read from Ceph. The value is the uid of its VolumeBackup, which no status can change."""
 
@@ -315,6 +322,14 @@ def image_name(backup_id: BackupId) -> str:
 
 def root_image_name(backup_id: BackupId) -> str:
     return f"cinderbank-{backup_id}-root"
+
+
+def backup_id_in(name: str, name_of: Callable[[BackupId], str]) -> BackupId | None:
+    """Return the ID of the backup for which `name_of` gives this name, or None."""
+    found = re.search("[0-7][0-9A-HJKMNP-TV-Z]{25}", name)
+    if found is None or name_of(BackupId(found[0])) != name:
+        return None
+    return BackupId(found[0])
 
 
 def restore_image_name(uid: str) -> str:

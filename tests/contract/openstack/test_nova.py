@@ -8,6 +8,7 @@ import pytest
 from cinderbank.errors import Conflict, SourceGone
 from cinderbank.facts import GIB
 from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.runs.intents import OWNER_PROPERTY
 from tests.contract.openstack.site import FakeSite
 from tests.fakes.nova import FakeNova
 from tests.rig.openstack.root_disks import Snapshot
@@ -32,7 +33,7 @@ class Server:
         self.image_name = f"{site.run}-{uuid4().hex[:8]}"
 
     def create_image(self):
-        return self.nova.create_image(self.id, self.image_name)
+        return self.nova.create_image(self.id, self.image_name, {OWNER_PROPERTY: "site/bank"})
 
     def facts(self):
         return self.nova.find_own_server(self.id)
@@ -94,6 +95,13 @@ def server(request):
         return
     with booted(request.getfixturevalue("with_nova"), f"contract-{uuid4().hex[:8]}") as guest:
         yield RealServer(request.getfixturevalue("real_site"), guest)
+
+
+def test_an_image_has_the_owner_from_the_start_and_keeps_it(server):
+    server.begin()
+    assert [each.properties[OWNER_PROPERTY] for each in server.images()] == ["site/bank"]
+    server.finish()
+    assert [each.properties[OWNER_PROPERTY] for each in server.images()] == ["site/bank"]
 
 
 def test_an_idle_server_shows_its_root_disk(server):

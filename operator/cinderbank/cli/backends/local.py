@@ -50,10 +50,12 @@ from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGon
 from cinderbank.facts import RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.local.leftovers import delete_leftovers
 from cinderbank.local.loop import BANK_FULL, RENEWAL_SECONDS, Site, reconcile_runs
 from cinderbank.local.records import CommandRuns, FileRecords, RunFolder
 from cinderbank.local.stuck_cleanup import find_blocking_backups
 from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import Connection, describe_connection
 from cinderbank.process import private_folder, state_folder
 from cinderbank.runs.state import Phase
@@ -224,6 +226,10 @@ class LocalBackend:
         else:
             _require_consistent_store(site.bank)
         _clean_up_earlier_runs(site, folder)
+        if kind == VOLUME_BACKUP:
+            recorded_ids = {run.memory.backup_id for run in folder.all() if run.is_backup}
+            cinder, glance = OpenStackCinder(site.connection), OpenStackGlance(site.connection)
+            delete_leftovers(cinder, glance, site.bank, recorded_ids, say)
 
     def unfinished(self, spec: Raw) -> Raw | None:
         if self._earlier_runs is None:  # cached, because this is called for each of thousands of volumes

@@ -144,6 +144,27 @@ class OrphanCleaner:
         )
         self._record_and_log(f"left-{metadata.uid}", data, message)
 
+    def keep_image(self, restore: VolumeRestore) -> None:
+        """Record the temporary image of a restore whose volume is a clone of it. Idempotent. Raises Unavailable."""
+        metadata = restore.metadata
+        image = intents.restore_image_name(metadata.uid)
+        data = {
+            "object": f"VolumeRestore {metadata.namespace}/{metadata.name}",
+            "project": restore.status.project or "",
+            "resources": f"image {image}",
+            "tag": "",
+            "volume": "",
+            "images": image,
+            "since": self._clock.now().isoformat(),
+        }
+        if cluster_bank := restore.spec.cloud_credentials_ref.cluster_bank:
+            data[CLUSTER_BANK_KEY] = cluster_bank
+        message = (
+            f"{data['object']} has ended, but Glance keeps its image {image} while the restored volume is a clone of it."
+            f" Project: {data['project']}. The operator deletes the image once that volume is deleted or flattened"
+        )
+        self._record_and_log(f"left-{metadata.uid}", data, message)
+
     def keep_vanished(self, uid: str, entry: Mapping[str, str]) -> None:
         """Record and report the possible orphans that an entry of the ledger names. Idempotent. Raises API errors."""
         data = {**entry, "since": self._clock.now().isoformat()}

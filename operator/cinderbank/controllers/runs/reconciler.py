@@ -12,6 +12,7 @@ from functools import cache, partial
 from typing import Any, ClassVar
 
 from cinderbank.api.run_status import RunStatus
+from cinderbank.api.view import VolumeRestore
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.backup.set_rules import SetContext
@@ -25,6 +26,7 @@ from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.runs.clients import RunClients
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.ledger import RunLedger
+from cinderbank.controllers.runs.left_images import ImageLeavingRecords, is_image_in_use
 from cinderbank.controllers.runs.queueing import dequeue, is_in_set, reserve_quota, update_queue
 from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.results import ResultReporter
@@ -141,6 +143,9 @@ class RunReconciler(ABC):
             return self.request(key, spec, source, lambda: identity.deleting and self._is_torn_down(key, raw))
 
         records = self.records(key, raw)
+        if is_image_in_use(memory):
+            restore = VolumeRestore(raw)
+            records = ImageLeavingRecords(records, restore, partial(self._context.left.keep_image, restore))
         source = NamedBackup(memory.backup_id or BackupId(""), "")
         if not identity.deleting and self._is_idle(raw, Record(identity, request(), memory)):
             self.forget(key)

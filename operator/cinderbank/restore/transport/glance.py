@@ -218,8 +218,8 @@ def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
     message = (
         f"Glance keeps the temporary image {image_id} while volume {memory.created_volume_id} is a clone of "
         "it in Ceph. cinderbank deletes the image once the volume is deleted, or once an administrator of "
-        "Ceph has flattened it (rbd flatten). If you delete this VolumeRestore earlier, delete the image "
-        f"afterwards: openstack image delete {image_id}"
+        "Ceph has flattened it (rbd flatten). Should it remain after that, run: "
+        f"openstack image delete {image_id}"
     )
     return replace(step, in_use=message)
 
