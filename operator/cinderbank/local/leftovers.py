@@ -1,7 +1,7 @@
 """Deletes the temporary resources of commands whose records are lost, as in a container that was killed.
 
 A command tags its snapshots, volumes and root images with `owner_tag`. A later one deletes those with its own tag, once the
-bank proves that their backup needs them no more (docs/adr/0078-leftovers-of-lost-commands.md). Resources without the tag are never touched.
+bank proves that their backup needs them no more (docs/adr/0079-leftovers-of-lost-commands.md). Resources without the tag are never touched.
 """
 
 from __future__ import annotations
