@@ -106,6 +106,13 @@ def test_a_backup_gives_up_on_a_bank_that_has_filled_up(cloud, s3, monkeypatch, 
     assert "run the command again" in err and "cinderbank wait" not in err
 
 
+def test_a_backup_that_has_created_nothing_yet_waits_for_the_bank(cloud, s3, monkeypatch):
+    monkeypatch.setattr("cinderbank.local.loop.MAX_TRIES", 1)
+    s3.rules.append(on(error(503, "SlowDown"), "PUT", key="/intents/", times=10))
+    code, _, err = ended(ALL, hurry(2, hours=0.1))
+    assert (code, backed_up(s3)) == (0, [VOLUME]), err
+
+
 def cron_line():
     [line] = re.findall(r"^0 2 \* \* \* +(.*)$", PAGE, re.MULTILINE)
     assert "%" not in line  # cron would end the command there
