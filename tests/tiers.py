@@ -23,7 +23,7 @@ _RULE_TABLES = (
     "tests/unit/backup/test_root_disk.py",
     "tests/unit/bank/catalog/test_retirement.py",
     "tests/unit/restore/test_delta.py",
-    *(f"tests/unit/client/restore/test_{it}.py" for it in ("project_state", "server_selection")),
+    *(f"tests/unit/client/server/test_{it}.py" for it in ("project_state", "selection")),
     *(f"tests/unit/controllers/cluster_bank/test_{it}.py" for it in ("children", "overview", "protection", "rules")),
     *(f"tests/unit/standby/test_{it}.py" for it in ("cleanup", "holds", "progress", "rules", "status", "timing")),
 )

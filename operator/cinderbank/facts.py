@@ -484,8 +484,8 @@ MAX_LISTED_MEMBERS = 1024
 
 
 @dataclass(frozen=True, slots=True)
-class RunBackup:
-    """A usable backup and the state of its run. `RunBackupStatus` in api/volume_restore.py describes the fields."""
+class HistoryEntry:
+    """A `Backup` and its `Run`, as a status stores them. `RunBackupStatus` in api/volume_restore.py has the fields."""
 
     site: str
     backup_id: str
@@ -502,14 +502,6 @@ class RunBackup:
     is_restored: bool = False
     meets_objective: bool | None = None
 
-    @property
-    def run_key(self) -> tuple[str, str, str]:
-        return self.site, self.policy, self.run
-
-    @property
-    def is_made_alone(self) -> bool:
-        return self.run == self.backup_id
-
 
 @dataclass(frozen=True, slots=True)
 class SelectedBackup:
@@ -520,7 +512,7 @@ class SelectedBackup:
     """What was searched, for the user."""
     warnings: tuple[RunWarning, ...] = ()
     """Newer backups that were skipped, and other volumes that the user may have meant."""
-    history: tuple[RunBackup, ...] | None = None
+    history: tuple[HistoryEntry, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -546,7 +538,7 @@ class ResolvedBackup:
     reason: str
     message: str
     warnings: tuple[RunWarning, ...] = ()
-    history: tuple[RunBackup, ...] | None = None
+    history: tuple[HistoryEntry, ...] | None = None
 
 
 class PointKey(NamedTuple):

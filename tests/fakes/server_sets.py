@@ -1,12 +1,19 @@
 """Sets of backups for tests that need only the description of a server."""
 
-from cinderbank.client.restore.servers import ServerMember, ServerSet
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.client.server.sets import choose_among_sets, make_set, matching_sets
+from cinderbank.facts import PointKey
 from tests.fakes.clock import START
 
 
 def set_of(server):
-    members = tuple(ServerMember("a", f"of-{each}", each, START, {}, server) for each in server.needed_volume_ids)
-    return ServerSet("a", server, START, members, ())
+    return make_set(server, [Backup(key=PointKey("a", f"of-{it}", it), at=START) for it in server.needed_volume_ids])
+
+
+def choose_server_set(backups, name, wanted, *, incomplete=False, among=()):
+    """Returns the set that `restore --server NAME` takes, and all warnings about it."""
+    found = choose_among_sets(matching_sets(backups, wanted), name, wanted, incomplete=incomplete, among=among)
+    return found, [*(each.message for each in found.of_choice), *found.warnings()]
 
 
 def without_port_security(server):

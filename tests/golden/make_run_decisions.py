@@ -1,9 +1,8 @@
 """Prints what a release restores and deletes in the histories of run_histories.py, one line for each seed.
 
-    git archive RELEASE | tar x -C TREE
-    PYTHONPATH=TREE/operator python -m tests.golden.make_run_decisions 300 > tests/golden/RELEASE/run_decisions.jsonl
+    python -m tests.golden.make_run_decisions 300 > tests/golden/RELEASE/run_decisions.jsonl
 
-tests/unit/policy/test_run_decisions.py compares today's code with that.
+Run it in the tree of the release. tests/unit/policy/test_run_decisions.py compares today's code with the result.
 """
 
 import hashlib
@@ -14,18 +13,17 @@ from dataclasses import asdict, replace
 from datetime import timedelta
 from zoneinfo import ZoneInfo
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups, describe_mixed_runs
-from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.run_history import HistoryReader
 from cinderbank.bank.catalog.volume_listing import SiteListing
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.pruning import retention_verdicts
-from cinderbank.client.restore.servers import choose_server_set, members_of
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupSelector
 from cinderbank.policy.consistency_groups import newest_group_members, recovery_points
 from cinderbank.policy.retention import backups_in_kept_groups, evaluate_retention
 from cinderbank.policy.volume_selection import ChildState
+from tests.fakes.server_sets import choose_server_set
 from tests.golden.run_histories import History
 
 ZONE = ZoneInfo("UTC")
@@ -33,26 +31,26 @@ ZONE = ZoneInfo("UTC")
 
 def read_histories(backups):
     """The history of each volume name, as a restore and a standby read it from the bank."""
-    members = [RunMember.of(each.about) for each in backups if each.state is ChildState.GOOD]
+    members = [Backup.of(each.about) for each in backups if each.state is ChildState.GOOD]
     by_key = {each.key: each for each in members}
     sites = {key.site: SiteListing(key.site) for key in by_key}
     for site, backup_id, volume_id in by_key:
         sites[site].volumes[volume_id] = sites[site].shelf(volume_id).with_backup(backup_id, None)
     reader = HistoryReader(sites.get, lambda keys: map(by_key.get, keys))
-    names = sorted({each.name for each in members})
-    return {name: reader.history(each.key for each in reversed(members) if each.name == name) for name in names}
+    names = sorted({each.source_name for each in members})
+    return {name: reader.history(each.key for each in reversed(members) if each.source_name == name) for name in names}
 
 
 def rows_of(backups):
     faults = {ChildState.GOOD: "", ChildState.LOST: "damaged"}
-    return [BackupRow(Point.of(it.about, faults[it.state]), it.server) for it in backups if it.state in faults]
+    return [Backup.of(it.about, faults[it.state]) for it in backups if it.state in faults]
 
 
 def restores(history):
     everything = read_histories(history.backups)
     for name, backups in everything.items():
-        yield name, [(it.backup_id, it.run_key, it.original_run, it.group, it.number) for it in backups]
-        yield name, [(it.is_complete, it.members, it.missing, it.is_restored) for it in backups]
+        yield name, [(it.backup_id, it.run_key, it.run.original_id, it.run.group, it.run.number) for it in backups]
+        yield name, [(it.run.is_complete, it.run.members, it.run.missing, it.is_restored) for it in backups]
     for names in (history.names, history.requested):
         for mode in RunChoiceMode:
             choice = choose_backups({name: everything[name] for name in names if name in everything}, mode)
@@ -62,13 +60,12 @@ def restores(history):
 
 def server_restores(history):
     rows = rows_of(history.backups)
-    points = [each.point for each in rows]
     during_a_run = history.now - timedelta(days=1) + timedelta(seconds=90)
     for name in history.servers:
         for as_of, incomplete in ((None, False), (None, True), (during_a_run, False)):
             wanted = BackupSelector(as_of=as_of)
             try:
-                found, warnings = choose_server_set(members_of(rows), name, wanted, incomplete=incomplete, among=points)
+                found, warnings = choose_server_set(rows, name, wanted, incomplete=incomplete, among=rows)
                 yield [each.backup_id for each in found.members], warnings
             except CinderbankError as error:
                 yield error.reason, error.message

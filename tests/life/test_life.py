@@ -173,10 +173,10 @@ MUTANTS = {
         "expiry",
         EXPIRE,
     ),
-    "every run counts as complete": ("bank/catalog/membership.py", "is_complete", "True", "one run", DIES),
+    "every run counts as complete": ("bank/catalog/runs.py", "is_complete", "True", "one run", DIES),
     "a group gets its newest backups": ("bank/catalog/run_choice.py", "_choose_for_group", "[]", "one run", DIES),
     "a group goes back without a limit": ("bank/catalog/run_choice.py", "_count_runs_back", "0", "as planned", WEEKS),
-    "a skipped run is not announced": ("client/restore/choice.py", "_run_warnings", "()", "as planned", DIES),
+    "a skipped run is not announced": ("client/restore/run_messages.py", "_run_warnings", "()", "as planned", DIES),
     "a rehearsal's volume is accepted": (
         "client/pvc/existing_data.py",
         "find_conflict",

@@ -19,7 +19,7 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from cinderbank.backup.server_metadata import ServerDescription
-from cinderbank.bank.catalog.selector import lineage_metadata
+from cinderbank.bank.catalog.backup import lineage_metadata
 from cinderbank.facts import Condition, PointKey
 from cinderbank.lineage import CSI_PVC_NAME, ORIGIN, PVC_METADATA_TAG, origin_volume_id, source_pvc
 from cinderbank.model import (

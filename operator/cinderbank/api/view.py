@@ -15,7 +15,6 @@ To mypy a view is its model. It has only the fields of the model, not its method
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import fields
 from datetime import UTC, datetime
 from enum import Enum
 from functools import cache
@@ -34,7 +33,6 @@ from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpe
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
-from cinderbank.facts import RunBackup
 from cinderbank.model import ApiCondition, ApiModel, Conditions, Time
 from cinderbank.runs.state import Phase
 
@@ -163,11 +161,6 @@ class VolumeBackupPolicy(ObjectView[VolumeBackupPolicySpec, VolumeBackupPolicySt
 
 class VolumeRestore(ObjectView[VolumeRestoreSpec, VolumeRestoreStatus]):
     spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
-
-    def run_history(self) -> list[RunBackup]:
-        """Return status.resolved.history, as `choose_backups` takes it."""
-        listed = self.status.resolved.history if self.status.resolved else None
-        return [RunBackup(*(getattr(each, it.name) for it in fields(RunBackup))) for each in listed or ()]
 
 
 class VolumeStandby(ObjectView[VolumeStandbySpec, VolumeStandbyStatus]):

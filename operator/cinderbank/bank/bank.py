@@ -19,10 +19,10 @@ from uuid import uuid4
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.absence import AbsenceProof
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.bank.catalog.search import BackupSearch, read_point
+from cinderbank.bank.catalog.search import BackupSearch, VolumeHistory, read_point
 from cinderbank.bank.catalog.search_cache import SearchCache
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.data import commit
 from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.damage_scope import DamageWriter
@@ -54,7 +54,7 @@ from cinderbank.bank.store.interface import (
 )
 from cinderbank.bank.store.versions import HISTORY_ADVICE, VersionedStore, as_versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, SelectedBackup, Selection, VolumeId
+from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, Selection, SelectionFailure, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import KeyManagerSecret
 
@@ -455,17 +455,30 @@ class StoredBank:
             raise
 
     def select(self, selector: BackupSelector) -> Selection:
+        if not selector.with_history:
+            return self._run_search(self._search(selector))
+        found = self.history(selector)
+        return found if isinstance(found, SelectionFailure) else found.to_selection()
+
+    def history(self, selector: BackupSelector) -> VolumeHistory | SelectionFailure:
+        """Like `select`, with the recent backups of the selected volume."""
+        search = self._search(replace(selector, with_history=True))
+        found = self._run_search(search)
+        if isinstance(found, SelectionFailure):
+            return found
+        return search.read_history(found, self.within(MAX_SCAN_SECONDS))
+
+    def _run_search(self, search: BackupSearch) -> Selection:
+        return search.select()
+
+    def _search(self, selector: BackupSelector) -> BackupSearch:
         self.open()
         store = self.within(MAX_SCAN_SECONDS)
 
         def check_chunks(key: layout.CommitKey) -> ChunkPresence:
             return self._find_chunks_in(store, key.session)
 
-        search = BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
-        found = search.select()
-        if selector.with_history and isinstance(found, SelectedBackup):
-            return replace(found, history=search.read_history(found, self.within(MAX_SCAN_SECONDS)))
-        return found
+        return BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
         if self.at is not None:
@@ -474,7 +487,7 @@ class StoredBank:
             return f"{self.store.where()} holds bank {found}, not {bank_id}"
         store, keys = self.within(MAX_SCAN_SECONDS), self.keys
 
-        def read(key: layout.CommitKey) -> Point:
+        def read(key: layout.CommitKey) -> Backup:
             return self._search_cache.point(key) or read_point(store, keys, key)[0]
 
         self._search_cache.drop_old()

@@ -14,6 +14,7 @@ from cinderbank import lineage
 from cinderbank.bank import layout
 from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.search import BackupSearch
 from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.layout import CommitKey
@@ -22,7 +23,7 @@ from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import interface
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult
 from cinderbank.errors import CinderbankError, Forbidden
-from cinderbank.facts import BackupId, BackupSelector, Selection, SelectionFailure, VolumeId
+from cinderbank.facts import BackupId, Selection, SelectionFailure, VolumeId
 from cinderbank.ports.visibility import NOT_GRANTED, Visibility
 
 _ROWS_AT_ONCE = 64
@@ -112,8 +113,8 @@ class VisibleBank(StoredBank):
         if key is not None and self.is_hidden(key):
             raise Forbidden(f"backup {backup_id} is not deleted: {self.visibility.describe()}", reason=NOT_GRANTED)
 
-    def select(self, selector: BackupSelector) -> Selection:
-        found = super().select(selector)
+    def _run_search(self, search: BackupSearch) -> Selection:
+        found = search.select()
         if isinstance(found, SelectionFailure) and found.reason == "NoBackupFits" and self.hides_any():
             return replace(found, message=f"{self.visibility.describe()}. Among the others, {found.message}")
         return found

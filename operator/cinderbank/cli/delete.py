@@ -20,11 +20,11 @@ from cinderbank.cli.option_types import BankNameOptions, ConfirmOptions, OutputO
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.client.advice import find_problems
-from cinderbank.client.catalog.from_cluster import point_of
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import KINDS, Cluster, split_kind_name, title
 from cinderbank.client.deletion import DeletionPlan, PendingDeletion, namespace_of, plan_deletion
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
+from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 DEFAULT_TIMEOUT_SECONDS = 300.0
@@ -119,7 +119,9 @@ def _find_objects(cluster: Cluster, arguments: DeleteOptions) -> list[Raw]:
     if len(names) > 1 and names[0].lower() in KINDS and not arguments.all_backups:
         names = [name if is_backup_id(name) else f"{names[0]}/{name}" for name in names[1:]]
     ids = set(filter(is_backup_id, names))
-    if arguments.all_backups or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
+    if arguments.all_backups or (
+        ids and ids - {it.key.backup_id for it in map(backup_of, _all_backups(cluster)) if it}
+    ):
         for bank in list(cluster.all(BACKUP_BANK)):
             if arguments.bank in (None, bank["metadata"]["name"]):
                 for each in sync_and_wait(cluster, bank).warnings:
@@ -144,7 +146,7 @@ def _all_backups(cluster: Cluster) -> list[Raw]:
 
 
 def _volume_names(raw: Raw) -> set[str]:
-    point = point_of(raw)
+    point = backup_of(raw)
     return names_of(raw) - ({raw["metadata"]["name"]} - {point.name if point else ""})
 
 

@@ -31,7 +31,7 @@ from cinderbank.cli.object_lookup import (
 )
 from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.protection_report import LABEL_WIDTH, print_diverged, print_retained, verdict_lines
-from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
+from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.cluster import KIND_WORDS, Cluster, parse_kind, title
 from cinderbank.client.cluster_banks import cluster_bank_problems
@@ -39,6 +39,7 @@ from cinderbank.client.protection import HARMLESS_STATES, PvcVerdict, best_verdi
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
 from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import Forbidden, SourceGone
+from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 _KINDS = (*KIND_WORDS.values(), "cbank", "volume")
@@ -206,5 +207,5 @@ def _table_row(raw: Raw, arguments: GetOptions) -> dict[str, object]:
     row["claim"] = source_pvc_of(raw).partition("/")[2] if raw["kind"] == VOLUME_BACKUP else pvc or pvc_of_point
     row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
     if raw["kind"] in (VOLUME_BACKUP, RECOVERY_POINT):
-        row["origin"] = describe_restore_origin(point.metadata) if (point := point_of(raw)) else ""
+        row["origin"] = describe_restore_origin(point.metadata) if (point := backup_of(raw)) else ""
     return row

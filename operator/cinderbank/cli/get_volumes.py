@@ -10,7 +10,8 @@ from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE, reports_suspension
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackupPolicy
-from cinderbank.bank.catalog.selector import Point, group_by_volume
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.selector import group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes
 from cinderbank.cli.backends.select import open_backend
@@ -50,7 +51,7 @@ _ROOT_DISK = "root disk"
 @dataclass
 class _Listing:
     project: ProjectVolumes | None
-    history: Sequence[Point]
+    history: Sequence[Backup]
     rows: list[Row]
     disks: Disks
     retained: Sequence[Retained] = ()
@@ -79,7 +80,7 @@ def _read_listing(backend: Backend, exclusion: Exclusion, *, is_check: bool) -> 
     """Read the cloud and the bank. A list can do without one of them, but a check raises their errors."""
     needs_cloud = is_check and "clusterBank" not in backend.credentials
     project = backend.project() if needs_cloud else project_if_reachable(backend)
-    history = backend.history() if is_check else _load_history(backend)
+    history = backend.source.sample() if is_check else _load_history(backend)
     present = [each for each in project.volumes if not is_temporary(each)] if project else []
     disks = Disks(present)
     if project and (is_check or exclusion.words):
@@ -101,7 +102,7 @@ def _read_listing(backend: Backend, exclusion: Exclusion, *, is_check: bool) -> 
         rows = _with_protection(rows, banks, policies)
         say(backend.catalog_state())
         warn_of_root_disks(policies)
-    for each in backend.gaps():
+    for each in backend.source.gaps():
         say(f"Warning: {each.message}")
     return _Listing(project, history, rows, disks, retained)
 
@@ -278,7 +279,7 @@ def _names_in_row(row: Row) -> set[str]:
 
 def _build_rows(
     backend: Backend,
-    points: Sequence[Point],
+    points: Sequence[Backup],
     present: Sequence[VolumeFacts],
     root_disks: Sequence[VolumeFacts],
     *,
@@ -314,9 +315,9 @@ def _build_rows(
     return [*rows, *sorted(others, key=lambda row: (row["name"], row["volumeID"]))]
 
 
-def _load_history(backend: Backend) -> list[Point]:
+def _load_history(backend: Backend) -> list[Backup]:
     try:
-        return backend.history()
+        return backend.source.sample()
     except InvalidSpec as error:
         if error.reason != "BankNotFound" or not backend.is_local:
             raise
@@ -324,7 +325,7 @@ def _load_history(backend: Backend) -> list[Point]:
         return []
 
 
-def _build_row(backups: Sequence[Point], name: str, cinder_pvc: tuple[str, str] | None) -> dict[str, object]:
+def _build_row(backups: Sequence[Backup], name: str, cinder_pvc: tuple[str, str] | None) -> dict[str, object]:
     """Build a volume's row from its backups, newest first. Their PVC is more reliable than Cinder's metadata."""
     newest = next((each for each in backups if not each.problem), None)
     return {

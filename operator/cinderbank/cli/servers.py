@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say, say_verbatim
@@ -16,17 +16,11 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
-from cinderbank.client.restore.plan_volumes import ServerPlanner
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import (
-    ServerOptions,
-    ServerPlan,
-    format_port,
-    plan_server,
-    unused_map_warnings,
-)
-from cinderbank.client.restore.servers import ServerMember, ServerSet
+from cinderbank.client.server.build import ServerBuilder
+from cinderbank.client.server.named_target import choose_named_sets
+from cinderbank.client.server.plan import ServerOptions, ServerPlan, format_port, plan_server, unused_map_warnings
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
@@ -34,28 +28,25 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.time_format import format_time
 
 
-class ServerRestore(ServerPlanner):
+class ServerRestore:
     """Shows and creates the servers that one `restore` command names. Only --create-server calls `cloud`."""
 
-    def __init__(
-        self,
-        arguments: ServerRequest,
-        members: Sequence[ServerMember],
-        cloud: Callable[[], JobCloud],
-        among: Sequence[Point] = (),
-    ) -> None:
+    def __init__(self, arguments: ServerRequest, backups: Sequence[Backup], cloud: Callable[[], JobCloud]) -> None:
         """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
-        super().__init__(arguments, members, among, print_server)
+        self._request = arguments
+        self.sets = choose_named_sets(arguments, backups)
+        for each in self.sets:
+            print_server(each)
         self._cloud = cloud
         self._options = server_options(arguments)
         plans = (
-            self._plan_in_cloud() if arguments.create_server else [plan_server(it, self._options) for it in self._sets]
+            self._plan_in_cloud() if arguments.create_server else [plan_server(it, self._options) for it in self.sets]
         )
         problems = []
-        for server_set, plan in zip(self._sets, plans, strict=True):
+        for server_set, plan in zip(self.sets, plans, strict=True):
             print_server_plan(server_set, plan, arguments)
             problems += [f"server {server_set.server.name}: {each}" for each in plan.problems]
-        for warning in unused_map_warnings(self._sets, self._options):
+        for warning in unused_map_warnings(self.sets, self._options):
             say(f"Warning: {warning}.")
         if problems:  # nothing starts, because the corrected command would restore the other servers a second time
             raise InvalidSpec(". ".join(problems))
@@ -64,17 +55,17 @@ class ServerRestore(ServerPlanner):
         with open_connection(self._cloud()) as connection:
             with suppress(CinderbankError):  # a warning must not prevent a restore
                 for other in OpenStackNova(connection).servers():
-                    if any(other.name == each.server.name for each in self._sets):
+                    if any(other.name == each.server.name for each in self.sets):
                         say(f"Warning: server {other.name} exists ({other.id}); the new one gets the same name.")
             builder = ServerBuilder(connection)
-            return [builder.plan(each, self._options) for each in self._sets]
+            return [builder.plan(each, self._options) for each in self.sets]
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Create each server whose volumes are restored, or print the command that does. Return the exit code."""
         by_backup = {bank.backup_id: raw for raw in restores if (bank := VolumeRestore(raw).spec.source.bank)}
         code = OK
         orders = []
-        for server_set in self._sets:
+        for server_set in self.sets:
             members = [by_backup[each.backup_id] for each in server_set.members]
             order = ServerOrder(server_set, list(map(_volume_id_or_placeholder, members)))
             if not all(map(is_ready, members)):

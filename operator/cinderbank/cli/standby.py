@@ -123,7 +123,9 @@ def standby(arguments: StandbyOptions) -> int:
     cluster, is_manifest = backend.cluster, arguments.output == "yaml"
 
     def source_site() -> str:
-        return request.site or only_other_site(backend.history(), BackupBank(cluster.bank(request.bank)).spec.site)
+        return request.site or only_other_site(
+            backend.source.sample(), BackupBank(cluster.bank(request.bank)).spec.site
+        )
 
     name = request.name or source_site()
     old = None if is_manifest else cluster.get(VOLUME_STANDBY, name)

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.view import BackupBank, or_empty, parse_time_or_none
 from cinderbank.backup.root_disk import root_disk_of
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import ObjectProblem, explain_reason
@@ -44,12 +44,12 @@ class Disks:
 
 @dataclass(frozen=True, slots=True)
 class AgeVerdict:
-    newest_good: Point | None
+    newest_good: Backup | None
     why_overdue: str
 
 
 def read_project_disks(
-    backend: Backend, volumes: Sequence[VolumeFacts], history: Sequence[Point], exclusion: Exclusion
+    backend: Backend, volumes: Sequence[VolumeFacts], history: Sequence[Backup], exclusion: Exclusion
 ) -> Disks:
     """Add the root disks to the project's volumes. If Nova fails, that is a gap, and the volumes can still be judged."""
     # The SDK takes a second to load.
@@ -77,7 +77,7 @@ def read_project_disks(
     return disks
 
 
-def _has_signs_of_servers(volumes: Sequence[VolumeFacts], history: Sequence[Point]) -> bool:
+def _has_signs_of_servers(volumes: Sequence[VolumeFacts], history: Sequence[Backup]) -> bool:
     """Distinguish a catalog that lacks the cloud's Nova from a standalone Cinder."""
     return any(each.server_ids for each in volumes) or any(is_root_disk_id(each.key.volume_id) for each in history)
 
@@ -123,17 +123,17 @@ def bank_problems(bank: BackupBank) -> dict[str, ObjectProblem]:
 
 
 def judge_disks(
-    backend: Backend, disks: Sequence[VolumeFacts], history: Sequence[Point], max_age: timedelta
+    backend: Backend, disks: Sequence[VolumeFacts], history: Sequence[Backup], max_age: timedelta
 ) -> dict[str, AgeVerdict]:
     """Return the verdicts by volume ID. A disk that is being created or deleted cannot be backed up, and gets none."""
     limit = AgeLimit(max_age, datetime.now(UTC))
-    backups: dict[str, list[Point]] = defaultdict(list)
+    backups: dict[str, list[Backup]] = defaultdict(list)
     for point in history:
         backups[point.key.volume_id].append(point)
     judged = [each for each in disks if each.status not in TRANSIENT_STATUSES]
     # The history may be a sample, in which newer bad backups hide a good one.
     if suspects := {each.id for each in judged if limit.why_overdue(each, backups[each.id])}:
-        for point in backend.recent_backups(suspects, max_age):
+        for point in backend.source.recent_backups(suspects, max_age):
             backups[point.key.volume_id].append(point)
     verdicts: dict[str, AgeVerdict] = {}
     for disk in judged:

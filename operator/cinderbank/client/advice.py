@@ -31,7 +31,7 @@ from cinderbank.client.cluster import KIND_WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
 from cinderbank.client.staleness import why_bank_is_stale
-from cinderbank.kube.objects import Raw
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAMESPACE_TAG
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
@@ -116,6 +116,19 @@ def find_problems(raw: Raw, now: datetime | None = None) -> list[ObjectProblem]:
             first = found.get(reason) or explain_reason(reason, message, kind_word(subject))
             passes = first.passes and verdict is StatusVerdict.WAITS
             found[reason] = replace(first, message=first.message or message, passes=passes)
+    return _advised_for(raw, found)
+
+
+def explain_for_restore(reason: str, message: str, spec: Raw, namespace: str) -> ObjectProblem:
+    """Explain why a VolumeRestore with this spec would fail. `namespace` is empty without a cluster."""
+    raw = {"kind": VOLUME_RESTORE, "metadata": {"namespace": namespace}, "spec": spec}
+    problem = replace(explain_reason(reason, message, kind_word(VolumeRestore(raw))), passes=False)
+    return _advised_for(raw, {reason: problem})[0]
+
+
+def _advised_for(raw: Raw, found: dict[str, ObjectProblem]) -> list[ObjectProblem]:
+    """Adapt the advice of the problems, which are by reason, to who owns the object's bank and cloud."""
+    subject = view_by_kind(raw)
     if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
         return list(map(_for_local_run, found.values()))
     spec = subject.spec.template.spec if isinstance(subject, VolumeBackupPolicy) else VolumeBackup(raw).spec

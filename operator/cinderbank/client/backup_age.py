@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.durations import format_spec_duration
 from cinderbank.facts import VolumeFacts
 from cinderbank.time_format import format_time
@@ -20,11 +20,11 @@ class AgeLimit:
     max_age: timedelta
     now: datetime
 
-    def newest_good(self, backups: Iterable[Point]) -> Point | None:
+    def newest_good(self, backups: Iterable[Backup]) -> Backup | None:
         good = [each for each in backups if not self._problem_of(each)]
         return max(good, key=lambda each: each.rank, default=None)
 
-    def why_overdue(self, disk: VolumeFacts, backups: Sequence[Point]) -> str:
+    def why_overdue(self, disk: VolumeFacts, backups: Sequence[Backup]) -> str:
         """Return what the disk lacks, or "" if it is new or has a recent good backup. `backups` are those with the
         disk's own ID: the backup from which it was restored has none of its changes."""
         good = self.newest_good(backups)
@@ -45,7 +45,7 @@ class AgeLimit:
     def _is_recent(self, moment: datetime | None) -> bool:
         return moment is not None and -MAX_CLOCK_SKEW <= self.now - moment <= self.max_age
 
-    def _problem_of(self, backup: Point) -> str:
+    def _problem_of(self, backup: Backup) -> str:
         if backup.at - self.now > MAX_CLOCK_SKEW:
             return "its time is in the future, so a clock is wrong"
         return backup.problem

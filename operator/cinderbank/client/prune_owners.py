@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.pruning import is_operator_backup
 from cinderbank.errors import InvalidSpec
 from cinderbank.lineage import IMPORTER_TAG, creator_from_tags
@@ -36,17 +36,17 @@ class PruneContext:
     """The owner of the imports that may be pruned."""
 
 
-def projects_of(backups: Iterable[BackupRow]) -> set[str]:
-    return {creator_from_tags(each.point.tags).project for each in backups} - {""}
+def projects_of(backups: Iterable[Backup]) -> set[str]:
+    return {creator_from_tags(each.tags).project for each in backups} - {""}
 
 
-def recent_without_owner(backups: Iterable[BackupRow], now: datetime) -> list[BackupRow]:
-    recent = (row for row in backups if _is_recent(row, now) and not row.point.unreadable)
-    of_clouds = (row for row in recent if IMPORTER_TAG not in row.point.tags)
-    return [row for row in of_clouds if not is_operator_backup(row) and not creator_from_tags(row.point.tags).project]
+def recent_without_owner(backups: Iterable[Backup], now: datetime) -> list[Backup]:
+    recent = (row for row in backups if _is_recent(row, now) and not row.unreadable)
+    of_clouds = (row for row in recent if IMPORTER_TAG not in row.tags)
+    return [row for row in of_clouds if not is_operator_backup(row) and not creator_from_tags(row.tags).project]
 
 
-def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[str, str]:
+def prune_refusals(backups: Sequence[Backup], pruner: PruneContext) -> dict[str, str]:
     """Return, by backup ID, why a backup must not be pruned, as the end of a sentence that begins with "N backups".
     `backups` are all of one site. Raises InvalidSpec if it is not clear which of several projects is meant."""
     projects = projects_of(backups)
@@ -59,9 +59,9 @@ def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[s
     active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
     other_writer = pruner.other_operator or _describe_other_project(backups, active, pruner)
 
-    def refusal(backup: BackupRow) -> str:
-        owner = creator_from_tags(backup.point.tags)
-        if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
+    def refusal(backup: Backup) -> str:
+        owner = creator_from_tags(backup.tags)
+        if (importer := backup.tags.get(IMPORTER_TAG)) is not None:
             other = f"were imported by another owner; to prune them, use --imported-by {importer[:64]}"
             return "" if importer == pruner.importer else other
         if is_operator_backup(backup):
@@ -75,14 +75,14 @@ def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[s
         return ""
 
     # An unreadable backup is never deleted, but it keeps the older backups of its volume.
-    found = ((each.point.key.backup_id, refusal(each)) for each in backups if not each.point.unreadable)
+    found = ((each.key.backup_id, refusal(each)) for each in backups if not each.unreadable)
     return {backup_id: reason for backup_id, reason in found if reason}
 
 
-def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
+def _has_older_writer(backups: Sequence[Backup], now: datetime) -> bool:
     """Return True if a recent backup records no owner although an earlier one records its project."""
-    first = min((it.point.key.backup_id for it in backups if creator_from_tags(it.point.tags).project), default=None)
-    return first is not None and any(it.point.key.backup_id > first for it in recent_without_owner(backups, now))
+    first = min((it.key.backup_id for it in backups if creator_from_tags(it.tags).project), default=None)
+    return first is not None and any(it.key.backup_id > first for it in recent_without_owner(backups, now))
 
 
 def _operator_refusal(namespace: str, pruner: PruneContext) -> str:
@@ -95,15 +95,15 @@ def _operator_refusal(namespace: str, pruner: PruneContext) -> str:
     return active and f"{text}, because {active}"
 
 
-def _describe_other_project(backups: Sequence[BackupRow], active: Collection[str], pruner: PruneContext) -> str:
+def _describe_other_project(backups: Sequence[Backup], active: Collection[str], pruner: PruneContext) -> str:
     within = f"within {SILENT_AFTER.days} days"
     if active:
         return f"project {min(active)} has made a backup under this site name {within}"
     for each in recent_without_owner(backups, pruner.now):
-        if pruner.volumes is not None and (volume_id := each.point.key.volume_id) not in pruner.volumes:
+        if pruner.volumes is not None and (volume_id := each.key.volume_id) not in pruner.volumes:
             return f"volume {volume_id}, which project {pruner.project} does not have, was backed up {within}"
     return ""
 
 
-def _is_recent(backup: BackupRow, now: datetime) -> bool:
-    return now - begun_at(backup.point.key.backup_id) < SILENT_AFTER
+def _is_recent(backup: Backup, now: datetime) -> bool:
+    return now - begun_at(backup.key.backup_id) < SILENT_AFTER

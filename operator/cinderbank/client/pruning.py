@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
+from cinderbank.bank.catalog.backup import Backup, newest_first
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, MAX_LEAD_OVER_COMMIT, begun_at
-from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
+from cinderbank.bank.catalog.runs import read_server, run_id_of
 from cinderbank.bank.store.consistency import SETTLING_TIME
-from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.restore.servers import ServerSet, matching_sets, members_of
+from cinderbank.client.server.sets import ServerSet, matching_sets
 from cinderbank.facts import BackupSelector, VolumeId
 from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.policy.retention import (
@@ -28,12 +28,7 @@ from cinderbank.policy.volume_selection import Child, ChildState
 
 
 def retention_verdicts(
-    backups: Sequence[BackupRow],
-    retention: RetentionRules,
-    zone: ZoneInfo,
-    now: datetime,
-    *,
-    may_be_stale: bool = False,
+    backups: Sequence[Backup], retention: RetentionRules, zone: ZoneInfo, now: datetime, *, may_be_stale: bool = False
 ) -> tuple[RetentionVerdict, ...]:
     """Decide which backups of one site the retention rules keep. The name of a verdict's child is the backup ID. A
     damaged or unreadable backup never counts as good, and is never deleted. `may_be_stale` says that `backups` comes
@@ -50,36 +45,35 @@ def retention_verdicts(
     needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
     needed |= dict.fromkeys(_in_last_sets_with_root_disk(usable), RetentionReason.WHOLE_SERVER)
     needed |= dict.fromkeys(_in_last_sets_with_root_disk(scheduled), RetentionReason.WHOLE_SERVER)
-    without_run = {each.point.key.backup_id for each in backups if _needs_at_most_its_server(each)}
+    without_run = {each.key.backup_id for each in backups if _needs_at_most_its_server(each)}
     needed |= backups_in_kept_groups(rules, children, zone, lineages, without_run=without_run)
     return evaluate_retention(rules, children, zone, needed=needed)
 
 
-def _is_unscheduled(backup: BackupRow) -> bool:
+def _is_unscheduled(backup: Backup) -> bool:
     """Return True for a backup that a policy made outside its schedule. Nothing records the schedule of a cron job."""
-    point = backup.point
-    run = lineage.run_from_tags(point.tags, point.backup_name)
+    run = lineage.run_from_tags(backup.tags, backup.backup_name)
     if run is not None and run.is_of_policy:
-        return lineage.is_unscheduled_run(point.tags, run.first_attempt or run.label)
+        return lineage.is_unscheduled_run(backup.tags, run.first_attempt or run.label)
     # With a backupName in the template and without a set, only this tag shows the policy's run.
-    run_time = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
-    return bool(run_time) and lineage.is_unscheduled_run(point.tags, run_time)
+    run_time = backup.tags.get(lineage.RUN_TAG, "").partition("-")[0]
+    return bool(run_time) and lineage.is_unscheduled_run(backup.tags, run_time)
 
 
-def _needs_at_most_its_server(backup: BackupRow) -> bool:
+def _needs_at_most_its_server(backup: Backup) -> bool:
     """Return True if the CLI made the backup alone or with its server, whose complete sets have their own rules.
     Any other backup may be from a run that does not record its size."""
     if is_operator_backup(backup):
         return False
-    run = lineage.run_from_tags(backup.point.tags)
-    return run is None or (backup.server is not None and not run.is_of_policy)
+    run = lineage.run_from_tags(backup.tags)
+    return run is None or (read_server(backup.server) is not None and not run.is_of_policy)
 
 
-def _in_last_sets_with_root_disk(usable: Sequence[BackupRow]) -> set[str]:
+def _in_last_sets_with_root_disk(usable: Sequence[Backup]) -> set[str]:
     """Return the backups in each server's newest complete set with a root disk. Newer single backups of its disks do
     not replace that set, because no restore combines them into a server."""
     last: dict[str, ServerSet] = {}
-    for each in sorted(matching_sets(members_of(usable), BackupSelector()), key=lambda it: it.snapshot_at):
+    for each in sorted(matching_sets(usable, BackupSelector()), key=lambda it: it.snapshot_at):
         if each.is_complete and each.has_root_disk:
             last[each.server.id] = each
     needed: set[str] = set()
@@ -88,29 +82,26 @@ def _in_last_sets_with_root_disk(usable: Sequence[BackupRow]) -> set[str]:
     return needed
 
 
-def _in_newest_complete_runs(usable: Sequence[BackupRow]) -> set[str]:
+def _in_newest_complete_runs(usable: Sequence[Backup]) -> set[str]:
     """Return the backups in each volume's newest complete run, as a restore finds it. The groups of a policy are not
     enough here: only the tags connect a run with its repeats, and tell apart two sets of one name."""
-    newest_first = sorted(usable, key=lambda each: each.point.at, reverse=True)
-    in_groups: dict[str, Membership] = {each.point.key.backup_id: _membership_of(each) for each in newest_first}
+    in_groups = newest_first(usable)
     # The PVCs of a Pod are also part of their policy's run, which a rollback of several applications needs whole.
-    in_runs = {backup_id: own.without_pod_group() for backup_id, own in in_groups.items()}
+    in_runs = [replace(each, run=each.run.without_pod_group()) for each in in_groups]
     return _in_newest_complete_units(in_groups) | _in_newest_complete_units(in_runs)
 
 
-def _in_newest_complete_units(memberships: Mapping[str, Membership]) -> set[str]:
-    """`memberships` are by backup ID, and newest first."""
-    runs: dict[str, dict[str, Membership]] = defaultdict(dict)
-    for backup_id, own in memberships.items():
-        runs[own.original_run][backup_id] = own
+def _in_newest_complete_units(backups: Sequence[Backup]) -> set[str]:
+    """`backups` are newest first."""
+    runs = _by_original_run(backups)
     members_by_unit: dict[Hashable, list[str]] = {}
     newest_of_volume: dict[str, list[str]] = {}
-    for own in memberships.values():
-        if own.volume_id in newest_of_volume or not own.knows_its_size:
+    for own in backups:
+        if own.volume_id in newest_of_volume or not own.run.knows_its_size:
             continue
-        unit = own.unit, own.server_volumes
+        unit = own.run.unit, own.run.server_volumes
         if unit not in members_by_unit:
-            members_by_unit[unit] = _members_if_complete(own, runs[own.original_run])
+            members_by_unit[unit] = _members_if_complete(own, runs[own.run.original_id])
         if members_by_unit[unit]:
             newest_of_volume[own.volume_id] = members_by_unit[unit]
     needed: set[str] = set()
@@ -120,29 +111,36 @@ def _in_newest_complete_units(memberships: Mapping[str, Membership]) -> set[str]
     return needed
 
 
-def _in_runs_with_unlisted_members(usable: Sequence[BackupRow], now: datetime) -> set[str]:
+def _by_original_run(backups: Sequence[Backup]) -> dict[str, list[Backup]]:
+    runs: dict[str, list[Backup]] = defaultdict(list)
+    for each in backups:
+        runs[each.run.original_id].append(each)
+    return runs
+
+
+def _in_runs_with_unlisted_members(usable: Sequence[Backup], now: datetime) -> set[str]:
     """Return the recent backups whose run seems incomplete. The rest of that run may only be unlisted, and it may be the
     newest complete one."""
-    runs: dict[str, list[Membership]] = defaultdict(list)
-    for own in map(_membership_of, usable):
-        runs[own.original_run].append(own)
-    recent = {each.point.key.backup_id: _membership_of(each) for each in usable if now - each.point.at <= SETTLING_TIME}
+    runs = _by_original_run(usable)
     needed: set[str] = set()
-    for backup_id, own in recent.items():
-        run = runs[own.original_run]
-        if not (own.is_complete_with(run) and own.without_pod_group().is_complete_with(run)):
-            needed.add(backup_id)
+    for own in usable:
+        if now - own.at > SETTLING_TIME:
+            continue
+        members = runs[own.run.original_id]
+        in_whole_run = replace(own, run=own.run.without_pod_group())
+        if not (own.is_run_complete_with(members) and in_whole_run.is_run_complete_with(members)):
+            needed.add(own.backup_id)
     return needed
 
 
-def _members_if_complete(own: Membership, run: Mapping[str, Membership]) -> list[str]:
-    """Return one backup of each volume that completes `own`, or none. `run` is by backup ID, and newest first."""
-    if not own.is_complete_with(run.values()):
+def _members_if_complete(own: Backup, run: Sequence[Backup]) -> list[str]:
+    """Return the ID of one backup of each volume that completes the run of `own`, or none. `run` is newest first."""
+    if not own.is_run_complete_with(run):
         return []
     by_volume: dict[str, str] = {}
-    for backup_id, other in run.items():
-        if own.is_completed_by(other):
-            by_volume.setdefault(other.volume_id, backup_id)
+    for other in run:
+        if own.run.is_completed_by(other.volume_id, other.run):
+            by_volume.setdefault(other.volume_id, other.backup_id)
     return list(by_volume.values())
 
 
@@ -157,80 +155,69 @@ def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[Child
     return [each.name for each in children if each.volume_id in kept_disks[each.run_at]]
 
 
-def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
+def default_delete_limit(backups: Sequence[Backup], last_deleted_at: datetime | None) -> int:
     """Return how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
     a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
     # The snapshot's time is the earlier one only if the ID has a false date.
-    times = [min(begun_at(each.point.key.backup_id), each.point.at + MAX_LEAD_OVER_COMMIT) for each in backups]
+    times = [min(begun_at(each.key.backup_id), each.at + MAX_LEAD_OVER_COMMIT) for each in backups]
     if not times:
         return MIN_DELETES_PER_RUN
     newest = max(times)
     quiet_for = newest - (last_deleted_at or newest)
     period = min(max(quiet_for, timedelta(days=1)), timedelta(days=8))
     new_backups = [at for at in times if at > newest - period]
-    volumes = {each.point.key.volume_id for each in backups}
+    volumes = {each.key.volume_id for each in backups}
     return max(MIN_DELETES_PER_RUN, 2 * len(volumes), 2 * len(new_backups))
 
 
-def is_operator_backup(backup: BackupRow) -> bool:
+def is_operator_backup(backup: Backup) -> bool:
     """Return True if an operator made the backup. Its VolumeBackup may have a hold, which the bank does not record."""
-    point = backup.point
-    is_named_by_policy = lineage.run_from_tags({}, point.backup_name) is not None
-    return lineage.OBJECT_TAG in point.tags or is_named_by_policy
+    is_named_by_policy = lineage.run_from_tags({}, backup.backup_name) is not None
+    return lineage.OBJECT_TAG in backup.tags or is_named_by_policy
 
 
-def _to_children(backups: Sequence[BackupRow], now: datetime) -> list[Child]:
+def _to_children(backups: Sequence[Backup], now: datetime) -> list[Child]:
     """Describe the backups as if one policy had made them. The time of a run is that of its first snapshot."""
     run_times: dict[str, datetime] = {}
-    for each in sorted(backups, key=lambda it: it.point.at):
-        run_times.setdefault(_run_id(each), each.point.at)
+    for each in sorted(backups, key=lambda it: it.at):
+        run_times.setdefault(_run_id(each), each.at)
     return [_to_child(each, run_times[_run_id(each)], now) for each in backups]
 
 
-def _run_id(backup: BackupRow) -> str:
-    point = backup.point
-    return run_id_of(lineage.run_from_tags(point.tags, point.backup_name), _server_of(backup), point.key.backup_id)
+def _run_id(backup: Backup) -> str:
+    return run_id_of(
+        lineage.run_from_tags(backup.tags, backup.backup_name), read_server(backup.server), backup.key.backup_id
+    )
 
 
-def _membership_of(backup: BackupRow) -> Membership:
-    point = backup.point
-    return read_membership(point.key, point.backup_name, point.tags, _server_of(backup))
-
-
-def _server_of(backup: BackupRow) -> RecordedServer | None:
-    server = backup.server
-    return RecordedServer(server.id, server.set_id, server.needed_volume_ids) if server else None
-
-
-def _state_of(backup: BackupRow, now: datetime) -> ChildState:
-    if backup.point.problem:
+def _state_of(backup: Backup, now: datetime) -> ChildState:
+    if backup.problem:
         return ChildState.LOST
-    if backup.point.at > now + MAX_ID_CLOCK_SKEW:
+    if backup.at > now + MAX_ID_CLOCK_SKEW:
         # A clock was wrong. The backup stays, but must not count as the newest and displace the real ones.
         return ChildState.WORKING
     return ChildState.GOOD
 
 
-def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
-    point = backup.point
-    server = backup.server
+def _to_child(backup: Backup, run_at: datetime, now: datetime) -> Child:
+    server = read_server(backup.server)
     return Child(
-        name=point.key.backup_id,
-        uid=point.key.backup_id,
-        volume_id=point.key.volume_id,
+        name=backup.key.backup_id,
+        uid=backup.key.backup_id,
+        volume_id=backup.key.volume_id,
         run_at=run_at,
         state=_state_of(backup, now),
-        point_at=point.at,
+        point_at=backup.at,
         server_id=server.id if server else "",
-        server_volumes=tuple(map(VolumeId, server.needed_volume_ids)) if server else (),
-        set_name=point.tags.get(lineage.SET_TAG, ""),
-        set_size=lineage.read_count(point.tags, lineage.SET_SIZE_TAG) or 1,
-        run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),
-        stand_in=lineage.StandIn.read(point.tags),
-        pod_group=lineage.PodGroup.read(point.tags),
+        server_volumes=tuple(map(VolumeId, server.volumes)) if server else (),
+        set_name=backup.tags.get(lineage.SET_TAG, ""),
+        set_size=lineage.read_count(backup.tags, lineage.SET_SIZE_TAG) or 1,
+        run_size=lineage.read_count(backup.tags, lineage.RUN_SIZE_TAG),
+        stand_in=lineage.StandIn.read(backup.tags),
+        pod_group=lineage.PodGroup.read(backup.tags),
         is_unscheduled=_is_unscheduled(backup),
-        has_volume_group=lineage.GROUP_TAG in point.tags,
-        has_hooks=CONSISTENT_TAG in point.tags,
-        is_consistent=point.tags.get(CONSISTENT_TAG) == "true",
-        is_apart=point.tags.get(TOGETHER_TAG) == "false",
+        has_volume_group=lineage.GROUP_TAG in backup.tags,
+        has_hooks=CONSISTENT_TAG in backup.tags,
+        is_consistent=backup.tags.get(CONSISTENT_TAG) == "true",
+        is_apart=backup.tags.get(TOGETHER_TAG) == "false",
     )

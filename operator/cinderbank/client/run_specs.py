@@ -159,13 +159,9 @@ def mappings_of(arguments: UserRestoreRequest) -> Raw:
     return {field: dict(pairs) for field, pairs in mappings.items() if pairs}
 
 
-def pvc_spec(
-    arguments: UserRestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
-) -> Raw:
-    """Return the spec that restores the newest backup of this namespace and PVC, up to `until` and to --as-of."""
+def pvc_spec(arguments: UserRestoreRequest, bank: str, credentials: Raw, source: tuple[str, str]) -> Raw:
+    """Return the spec that restores the newest backup of this namespace and PVC, up to --as-of."""
     selector: Raw = {"tags": {PVC_NAMESPACE_TAG: source[0], PVC_NAME_TAG: source[1]}}
-    if until:
-        selector["asOf"] = min(until, arguments.as_of or until).isoformat()
     return restore_spec(arguments, selector_source(arguments, bank, selector), credentials)
 
 
@@ -211,6 +207,14 @@ def _restore_source(arguments: UserRestoreRequest, bank: str, given: str) -> Raw
     if reference:
         return {reference: {"name": name}}
     return {"bank": {"bankRef": {"name": bank}, "backupID": given, "site": arguments.site}}
+
+
+def backup_source(bank: str, site: str, backup_id: str) -> Raw:
+    return {"bank": {"bankRef": {"name": bank}, "backupID": backup_id, "site": site}}
+
+
+def with_backup_id(spec: Raw, bank: str, site: str, backup_id: str) -> Raw:
+    return spec | {"source": backup_source(bank, site, backup_id)}
 
 
 def selector_source(arguments: UserRestoreRequest, bank: str, selector: Raw) -> Raw:

@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.run_specs import UserRestoreRequest, mappings_of
 from cinderbank.client.spec_overrides import with_fields
@@ -30,7 +30,7 @@ class StandbyRequest(UserRestoreRequest):
         return bool(self.volumes or self.pvc or self.all_volumes or self.all_pvcs)
 
 
-def only_other_site(points: Iterable[Point], own_site: str) -> str:
+def only_other_site(points: Iterable[Backup], own_site: str) -> str:
     """Return the only other site with backups, as the default for --site. Raises InvalidSpec for none or several."""
     sites = {each.key.site for each in points}
     if len(others := sites - {own_site}) != 1:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Set
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Set
+from dataclasses import dataclass, field
 
 from cinderbank import lineage
 from cinderbank.api.view import VolumeBackup
-from cinderbank.bank.catalog.membership import Membership, read_membership
-from cinderbank.bank.catalog.run_members import RunMember, read_objective
+from cinderbank.bank.catalog.backup import Backup, read_objective
+from cinderbank.bank.catalog.runs import read_run
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.objects import Key
 from cinderbank.policy.restorable import BankedBackup, RestorablePoints, restorable_points
 from cinderbank.policy.volume_selection import Child, run_label
+
+_NONE: Mapping[str, str] = {}
+"""Shared, because a cluster has many backups."""
 
 
 def read_banked_backup(backup: VolumeBackup, child: Child | None) -> BankedBackup | None:
@@ -28,18 +31,20 @@ def read_banked_backup(backup: VolumeBackup, child: Child | None) -> BankedBacku
         return None
     key = PointKey(sys.intern(status.site), BackupId(status.backup_id), VolumeId(sys.intern(status.source.id)))
     tags = _run_tags(backup, child)
-    member = RunMember(
-        key,
-        snapshot_at,
+    trimmed = Backup(
+        key=key,
+        at=snapshot_at,
         name=sys.intern(status.claim.name if status.claim and status.claim.name else key.volume_id),
-        membership=_interned(read_membership(key, backup.spec.backup_name or backup.metadata.name, tags, None)),
-        is_restored=lineage.RESTORED_FROM in status.source.metadata,
+        tags=_NONE,
+        metadata=_NONE,
+        run=read_run(key, backup.spec.backup_name or backup.metadata.name, tags, None),
         objective=read_objective(tags, snapshot_at),
+        is_restored=lineage.RESTORED_FROM in status.source.metadata,
+        origin=sys.intern(lineage.origin_volume_id(key.volume_id, status.source.metadata)),
     )
-    origin = sys.intern(lineage.origin_volume_id(key.volume_id, status.source.metadata))
     # If the operator's clock was ahead, those of the cloud and the API server limit the time of the run.
     point_at = max(snapshot_at, backup.metadata.creation_timestamp or snapshot_at)
-    return BankedBackup(member, origin, min(child.point_at, point_at) if child else snapshot_at)
+    return BankedBackup(trimmed, min(child.point_at, point_at) if child else snapshot_at)
 
 
 def _run_tags(backup: VolumeBackup, child: Child | None) -> dict[str, str]:
@@ -59,19 +64,6 @@ def _run_tags(backup: VolumeBackup, child: Child | None) -> dict[str, str]:
     if child is None and status.set and status.set.together:
         tags[lineage.SET_LEADER_TAG] = status.set.leader
     return tags
-
-
-def _interned(membership: Membership) -> Membership:
-    """Share the texts that all backups of a run have, because a cluster has many backups."""
-    return replace(
-        membership,
-        run=sys.intern(membership.run),
-        original_run=sys.intern(membership.original_run),
-        group=sys.intern(membership.group),
-        policy=sys.intern(membership.policy),
-        owner=sys.intern(membership.owner),
-        set_name=sys.intern(membership.set_name),
-    )
 
 
 @dataclass(slots=True)
@@ -119,5 +111,5 @@ class BankedBackups:
         if bank not in found.points:
             unusable = set[tuple[str, BackupId]]().union(*found.unusable.values())
             in_bank = (backup for name, backup in found.backups.values() if name == bank)
-            found.points[bank] = restorable_points(each for each in in_bank if each.member.key[:2] not in unusable)
+            found.points[bank] = restorable_points(each for each in in_bank if each.backup.key[:2] not in unusable)
         return found.points[bank]

@@ -1,6 +1,6 @@
 """Finds the backups of a policy that are restored together, and which of these groups are complete. Pure functions.
 
-`membership.is_complete` decides about every group: each expected volume must have a good backup in it. The kinds differ
+`runs.is_complete` decides about every group: each expected volume must have a good backup in it. The kinds differ
 only in the part of a run that they cover, because each serves another restore. An *attempt* is the backups with one
 `run_at`: a scheduled run, or one repeat of its failed backups.
 
@@ -32,7 +32,7 @@ from enum import IntEnum, auto
 from functools import lru_cache
 from itertools import groupby
 
-from cinderbank.bank.catalog.membership import ExpectedVolumes, Membership, is_complete
+from cinderbank.bank.catalog.runs import ExpectedVolumes, Run, is_complete
 from cinderbank.facts import VolumeId
 from cinderbank.lineage import SET_TAG, is_root_disk_id, run_from_tags
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
@@ -212,13 +212,13 @@ def _groups_of_complete_attempt(attempt: Sequence[Child], applicable: Collection
 def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup]:
     """Yield the runs that have good backups of `run_size` volumes. Repeats count towards their run, unless the policy
     has hooks or spec.group: then one attempt must have all. Without a recorded size, only the other kinds apply."""
-    units: dict[Hashable, dict[Membership, Child]] = defaultdict(dict)
+    units: dict[Hashable, dict[tuple[str, Run], Child]] = defaultdict(dict)
     for child in oldest_first:
         if child.state is ChildState.GOOD and child.run_size:
-            for membership in _memberships_of(child):
-                units[membership.unit][membership] = child
+            for run in _runs_of(child):
+                units[run.unit][child.volume_id, run] = child
     for unit in units.values():
-        first = next(iter(unit))  # the members of a unit complete each other, so any of them can be asked
+        _, first = next(iter(unit))  # the members of a unit complete each other, so any of them can be asked
         if first.is_complete_with(unit):
             newest_of_volume = {each.volume_id: each for each in unit.values()}
             members = list(newest_of_volume.values())
@@ -228,9 +228,9 @@ def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup
                 yield _make_group(GroupKind.STAND_IN, members)
 
 
-def _memberships_of(child: Child) -> Iterator[Membership]:
+def _runs_of(child: Child) -> Iterator[Run]:
     group = "policy" if child.has_hooks or child.has_volume_group else ""
-    in_run = Membership(child.volume_id, str(child.run_at), str(child.first_run_at), group, child.run_size)
+    in_run = Run(str(child.run_at), str(child.first_run_at), group=group, size=child.run_size)
     yield in_run
     if child.stand_in is not None:
         # It is also in the group of the team's policy, which needs `stand_in.size` such backups in one attempt.

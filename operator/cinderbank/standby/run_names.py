@@ -18,11 +18,11 @@ def name_runs(choice: RunChoice) -> dict[str, str]:
             first_of_group[source] = group[0]
     names = {}
     for source, backup in choice.backups.items():
-        advances_as_whole_run = backup.is_made_alone or backup.group.startswith(("policy/", "set/"))
+        advances_as_whole_run = backup.is_made_alone or backup.run.group.startswith(("policy/", "set/"))
         if advances_as_whole_run:
-            names[source] = backup.run
+            names[source] = backup.run.id
         else:
-            names[source] = f"{backup.run}/{first_of_group.get(source, source)}"
+            names[source] = f"{backup.run.id}/{first_of_group.get(source, source)}"
     return names
 
 

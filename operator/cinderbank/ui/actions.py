@@ -7,6 +7,7 @@ import threading
 import time
 from contextlib import suppress
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Annotated, Literal
 
 from pydantic import Field
@@ -14,9 +15,8 @@ from pydantic import Field
 from cinderbank.client.catalog.sync import request_sync, sync_and_wait
 from cinderbank.client.cluster import Cluster, parse_credentials
 from cinderbank.client.creation import with_name
-from cinderbank.client.restore.dry_run import plan_restores
-from cinderbank.client.restore.plan import start_plan
-from cinderbank.client.restore.plan_volumes import plan_from_dry_runs
+from cinderbank.client.dry_runs import check_with_operator
+from cinderbank.client.restore.planner import check_named, start_restores
 from cinderbank.client.run_specs import UserRestoreRequest, restore_spec
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
@@ -165,15 +165,15 @@ class Actions:
         form = RestoreForm.read(request, "request")
         cluster = replace(self._cluster, namespace=form.backup.namespace)
         outdated = _sync_catalog(cluster, form.backup.bank) if form.newest_of else []
-        [planned] = plan_restores(cluster, {form.name: form.to_spec()})
+        [planned] = check_named(partial(check_with_operator, cluster), {form.name: form.to_spec()})
         if planned.problem:
             return {"problem": asdict(planned.problem)}
-        backup, chosen = form.backup, planned.resolved.backup_id
+        backup = form.backup
+        chosen = planned.row["backupID"]
         planned = planned.noting(self._lists().warnings.get((backup.namespace, backup.bank, backup.site, chosen), ()))
         body = with_name(planned.body)
         name = body["metadata"]["name"]
-        restore_plan = replace(plan_from_dry_runs([planned]), objects={planned.label: body})
-        self._restores.keep(lambda: {"restore": next(start_plan(cluster, restore_plan))["metadata"]["name"]}, name)
+        self._restores.keep(lambda: {"restore": next(start_restores(cluster, [body]))["metadata"]["name"]}, name)
         if chosen != backup.backup_id:
             outdated.append("The list showed another backup. This is the newest usable one that the bank has now.")
         return {"restore": name, "plan": planned.row, "warnings": [*planned.warnings, *outdated]}

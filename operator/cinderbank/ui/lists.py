@@ -25,7 +25,8 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_backup_policy import UnprotectedStatus
-from cinderbank.bank.catalog.selector import Point, limit_warnings, skip_warnings, superseded_warnings
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.selector import limit_warnings, skip_warnings, superseded_warnings
 from cinderbank.client.advice import describe_activity, find_problems, kind_word
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.catalog.sync import can_request_sync
@@ -178,7 +179,7 @@ def _whole_objects(items: Iterable[CachedObject]) -> list[Raw]:
     return [item.raw for item in items if item.raw]
 
 
-def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
+def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple[list[Row], dict[Name, list[Backup]]]:
     """Return a row for each backup in each bank, newest first, and the backups by bank. A VolumeBackup shows how a
     backup was made; only its RecoveryPoint shows whether it is still intact."""
 
@@ -238,7 +239,7 @@ def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple
 
 
 def _restore_warnings(
-    by_bank: Mapping[Name, list[Point]], replaced: _ReplacedVolumes
+    by_bank: Mapping[Name, list[Backup]], replaced: _ReplacedVolumes
 ) -> Iterator[tuple[tuple[str, ...], tuple[RunWarning, ...]]]:
     for bank, points in by_bank.items():
         volumes = defaultdict(list)

@@ -28,12 +28,13 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_backup import PvcSource
-from cinderbank.bank.catalog.selector import Point, trim_point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import find_problems
-from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
+from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved_errors
 from cinderbank.client.root_disks import server_of_root_disk
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
+from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
@@ -73,7 +74,7 @@ class CachedObject:
     raw: Raw | None
     """The whole object. None for a good backup or RecoveryPoint: there are thousands of these."""
     claim: str = ""
-    point: Point | None = None
+    point: Backup | None = None
     """The backup that it shows."""
     run: str = ""
     """An identifier that the backups of one run share."""
@@ -101,7 +102,7 @@ def to_cached_object(raw: Raw) -> CachedObject:
     phase = resource.status.phase if isinstance(resource, TaskView) else None
     is_backup = isinstance(resource, VolumeBackup | RecoveryPoint)
     is_good = is_backup and ready.status == "True" and not find_problems(raw)
-    point = point_of(raw) if is_backup else None
+    point = backup_of(raw) if is_backup else None
     return CachedObject(
         kind=raw["kind"],
         namespace=metadata.namespace,
@@ -114,7 +115,7 @@ def to_cached_object(raw: Raw) -> CachedObject:
         raw=None if is_good else raw,
         claim=source_pvc_of(raw),
         root_disk_of=server_of_root_disk(resource) if isinstance(resource, VolumeBackup | RecoveryPoint) else "",
-        point=point and trim_point(point),
+        point=point and point.trimmed(),
         run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
     )
 

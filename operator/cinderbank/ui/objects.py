@@ -12,7 +12,7 @@ from cinderbank.client.cancellation import CancelRefusal
 from cinderbank.client.cluster import Cluster, parse_kind, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.pvc import lookup
-from cinderbank.client.pvc.plan_rollback_and_undo import require_still_free
+from cinderbank.client.pvc.rollback_target import require_still_free
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.retry import plan_retries
 from cinderbank.errors import InvalidSpec, SourceGone, format_names

@@ -10,10 +10,11 @@ from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster, parse_credentials, title
-from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback_to_backup, require_still_free
+from cinderbank.client.pvc.rollback_target import plan_rollback_to_backup, require_still_free
 from cinderbank.client.pvc.rollbacks import PvcRestore
-from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
-from cinderbank.client.restore.plan import start_plan
+from cinderbank.client.restore.plan import quota_warning
+from cinderbank.client.restore.planned import PlannedRestore
+from cinderbank.client.restore.planner import start_restores
 from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
@@ -60,7 +61,7 @@ class RollBack(Mutation):
 
         def start() -> Raw:
             require_still_free(cluster, pvcs, first)
-            return created_response(list(start_plan(cluster, plan)))
+            return created_response(list(start_restores(cluster, plan.objects.values())))
 
         lines = {
             "PVCs": [
@@ -69,7 +70,7 @@ class RollBack(Mutation):
             "Cloud": plan.rows[0]["cloud"],
             "Data as of": plan.rows[0]["snapshotAt"],
             "To transfer": format_binary_size(sum(each["transferBytes"] for each in plan.rows)),
-            "Pods that restart": format_names(plan.pods or ()) or "none",
+            "Pods that restart": format_names(plan.pods) or "none",
             "To undo": f"cinderbank rollback --undo {title(first)} -n {self.namespace}",
         }
         omitted = sorted(run.keys() - pvcs)
@@ -77,7 +78,7 @@ class RollBack(Mutation):
             "The data is restored while the Pods run. Then they restart on the new volumes. The old ones are retained."
             " The first backup of a new volume is a full backup."
         )
-        return MutationPlan(lines, effect, start, list(_warnings(plan.dry_runs, omitted)))
+        return MutationPlan(lines, effect, start, list(_warnings(plan.restores, omitted)))
 
     def _find_backup(self, lists: Lists) -> Row:
         wanted = self.namespace, self.bank, self.site, self.backup_id

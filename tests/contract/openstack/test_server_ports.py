@@ -6,8 +6,8 @@ from uuid import uuid4
 import pytest
 
 from cinderbank.client.clouds import open_connection
-from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import ServerOptions, is_restored_from
+from cinderbank.client.server.build import ServerBuilder
+from cinderbank.client.server.plan import ServerOptions, is_restored_from
 from cinderbank.openstack.http import optional_service
 from cinderbank.openstack.neutron import OpenStackNeutron
 from cinderbank.openstack.nova import OpenStackNova

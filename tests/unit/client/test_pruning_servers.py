@@ -7,14 +7,13 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
-from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_bank import BackupRow
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.pruning import retention_verdicts
-from cinderbank.client.restore.servers import matching_sets, members_of
+from cinderbank.client.server.sets import matching_sets
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.lineage import SET_SIZE_TAG, SET_TAG
 from cinderbank.policy.retention import RetentionReason, RetentionRules
-from tests.unit.client.restore.test_server_selection import ROOT, WITH_ROOT, at, backup, only_volume, single
+from tests.unit.client.server.test_selection import ROOT, WITH_ROOT, at, backup, only_volume, single
 
 MIDNIGHT = datetime(2026, 12, 1, tzinfo=UTC)
 DISKS = (AttachedVolume(volume_id="data"), AttachedVolume(volume_id="root"))
@@ -24,7 +23,7 @@ def backups_of(name, hours):
     server = ServerDescription(id="web", name="web", set_id=name, volumes=DISKS)
     for disk, hour in zip(DISKS, hours, strict=False):
         key, tags = PointKey("a", f"{name}-{disk.volume_id}", disk.volume_id), {SET_TAG: name, SET_SIZE_TAG: "2"}
-        yield BackupRow(Point(key=key, at=MIDNIGHT + timedelta(hours=hour), tags=tags), server)
+        yield Backup(key=key, at=MIDNIGHT + timedelta(hours=hour), tags=tags, server=server and server.to_text())
 
 
 @pytest.mark.parametrize(
@@ -71,7 +70,7 @@ def server_set(name, hour, lacks=""):
     ],
 )
 def test_the_first_backups_of_a_bank_do_not_stay_forever(night):
-    assert kept_of(night(0) + night(24) + night(48)) == {each.point.key.backup_id for each in night(48)}
+    assert kept_of(night(0) + night(24) + night(48)) == {each.key.backup_id for each in night(48)}
 
 
 def test_single_backups_do_not_replace_the_last_set_with_the_root_disk():
@@ -89,7 +88,7 @@ def test_each_server_keeps_its_newest_complete_sets_whatever_fails():
             rows += pick([server_set(name, hour), server_set(name, hour, disk), single(disk, hour, name)])
         last = pick((1, 2))
         kept = kept_of(rows, last)
-        complete = [each for each in matching_sets(members_of(rows), BackupSelector()) if each.is_complete]
+        complete = [each for each in matching_sets(rows, BackupSelector()) if each.is_complete]
         for name in "ab":
             own = [each for each in complete if each.server.id == name]
             for each in own[-last:]:

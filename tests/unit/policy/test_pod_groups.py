@@ -6,8 +6,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_bank import BackupRow
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.pruning import retention_verdicts
 from cinderbank.facts import PointKey
 from cinderbank.kube.paths import namespace_path
@@ -166,10 +165,10 @@ def pruned_to(backups, rules):
         tags |= {POD_GROUP_TAG: each.pod_group.to_tag()} if each.pod_group else {}
         name = child_name("nightly", volume_id(1), each.run_at)
         if each.state is ChildState.GOOD:
-            point = Point(
+            point = Backup(
                 key=PointKey("site", each.name, each.volume_id), at=each.point_at, backup_name=name, tags=tags
             )
-            rows.append(BackupRow(point, None))
+            rows.append(point)
     return {each.child.name for each in retention_verdicts(rows, rules, UTC, child(99).run_at) if each.kept}
 
 

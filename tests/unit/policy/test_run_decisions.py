@@ -9,7 +9,7 @@ from itertools import chain
 
 import pytest
 
-from cinderbank.bank.catalog.membership import membership_of
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.policy import consistency_groups
 from cinderbank.policy.consistency_groups import GroupKind
 from tests.golden.make_run_decisions import at_last_site, decisions, policy_verdicts, prune, read_histories
@@ -58,12 +58,12 @@ def compare_history(history, released, seed):
 def assert_that_prune_only_keeps_more(history, released_reasons, seed):
     """The release's `bank prune` deleted from some runs that its restores took for complete."""
     backups = at_last_site(history)
-    run_of = {each.about.backup_id: membership_of(each.about).original_run for each in backups}
+    run_of = {each.about.backup_id: Backup.of(each.about).run.original_id for each in backups}
     for (backup_id, reason), released in zip(prune(history).items(), released_reasons, strict=True):
         if reason != released:
             assert (released, reason) == ("NoRuleKeepsIt", "WholeSet"), f"seed {seed}"
             run = [each for each in backups if run_of[each.about.backup_id] == run_of[backup_id]]
-            assert any(each.is_complete for each in chain(*read_histories(run).values())), f"seed {seed}"
+            assert any(each.run.is_complete for each in chain(*read_histories(run).values())), f"seed {seed}"
 
 
 @pytest.mark.parametrize("count", sample_and_all(160, 300))
@@ -75,4 +75,5 @@ def test_the_recorded_decisions_of_the_release(count):
 def test_more_histories_with_the_code_of_the_release(tmp_path):
     command = [sys.executable, "-m", "tests.golden.make_run_decisions", "3000"]
     environment = os.environ | {"PYTHONPATH": str(unpack(RELEASE, tmp_path) / "operator")}
-    compare(subprocess.check_output(command, cwd=ROOT, env=environment, text=True).splitlines())
+    tests = unpack("eb1d62bc", tmp_path / "tests")  # its generator has the names of that code
+    compare(subprocess.check_output(command, cwd=tests, env=environment, text=True).splitlines())

@@ -22,7 +22,7 @@ from functools import partial
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import volume_listing
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.volume_listing import PackedIds, SiteTooLargeError, VolumeListing
 from cinderbank.bank.format.records import COMMIT_VOID
 from cinderbank.bank.layout import CommitKey
@@ -50,7 +50,7 @@ class AbsenceProof:
 
     store: ObjectStore
     claim: PvcKey
-    read: Callable[[CommitKey], Point]
+    read: Callable[[CommitKey], Backup]
     now: datetime
 
     def doubt(self) -> str:

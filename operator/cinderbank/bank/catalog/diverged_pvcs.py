@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.name_resolution import Namesake
-from cinderbank.bank.catalog.selector import Point, diverged_volumes, group_by_volume
+from cinderbank.bank.catalog.selector import diverged_volumes, group_by_volume
 
 
-def group_by_pvc(points: Iterable[Point], namespace: str) -> dict[str, list[Point]]:
+def group_by_pvc(points: Iterable[Backup], namespace: str) -> dict[str, list[Backup]]:
     """Return the readable backups of each PVC of a namespace. A copy under another name is another PVC."""
-    found: dict[str, list[Point]] = {}
+    found: dict[str, list[Backup]] = {}
     for own in group_by_volume(points).values():
         pvc_namespace, name = own[0].last_claim or ("", "")
         if pvc_namespace == namespace:
@@ -18,7 +19,7 @@ def group_by_pvc(points: Iterable[Point], namespace: str) -> dict[str, list[Poin
     return found
 
 
-def diverged_sides(points: Iterable[Point], site: str) -> list[Namesake]:
+def diverged_sides(points: Iterable[Backup], site: str) -> list[Namesake]:
     """Return the diverged volumes among the backups of one PVC, if `site` has one of them."""
     for rivals in diverged_volumes(points):
         if any(each.site == site for each in rivals):

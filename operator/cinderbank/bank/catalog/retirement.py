@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.bank.catalog.membership import Membership, read_membership
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.runs import Run
 
 
 @dataclass(frozen=True, slots=True)
 class PvcActivity:
-    last_backup: Point
+    last_backup: Backup
     has_missed_run: bool
     """True if the policy that backed it up last has had a run since the PVC's last backup of any kind."""
     is_retired: bool
@@ -22,29 +22,29 @@ class PvcActivity:
 
 
 @dataclass(frozen=True, slots=True)
-class _Run:
+class _PolicyRun:
     site: str
     first_snapshot_at: datetime
     is_complete: bool
     has_restored_volume: bool
 
 
-def activity_of_pvcs(points: Iterable[Point]) -> dict[tuple[str, str], PvcActivity]:
+def activity_of_pvcs(points: Iterable[Backup]) -> dict[tuple[str, str], PvcActivity]:
     """Return the activity of each PVC, by namespace and name. `points` may be a sample with the newest backup of each
     volume. A run of which it lacks a part counts as incomplete, so a sample never retires a live PVC."""
     readable = sorted((each for each in points if not each.unreadable), key=lambda each: each.rank)
-    last_backups: dict[tuple[str, str], Point] = {}
+    last_backups: dict[tuple[str, str], Backup] = {}
     last_policies: dict[tuple[str, str], str] = {}
-    by_run: dict[tuple[str, str, str], list[Point]] = defaultdict(list)
+    by_run: dict[tuple[str, str, str], list[Backup]] = defaultdict(list)
     for point in readable:
-        member = _membership(point)
-        if member.policy:
-            by_run[member.policy, member.owner, member.original_run].append(point)
+        run = point.run
+        if run.policy:
+            by_run[run.policy, run.owner, run.original_id].append(point)
         if point.claim:
             last_backups[point.claim] = point
-        if point.claim and member.policy:
-            last_policies[point.claim] = member.policy
-    runs: dict[str | None, list[_Run]] = defaultdict(list)
+        if point.claim and run.policy:
+            last_policies[point.claim] = run.policy
+    runs: dict[str | None, list[_PolicyRun]] = defaultdict(list)
     for (policy, _, _), backups in by_run.items():
         runs[policy].append(_describe_run(backups))
     found = {}
@@ -54,22 +54,23 @@ def activity_of_pvcs(points: Iterable[Point]) -> dict[tuple[str, str], PvcActivi
     return found
 
 
-def _membership(point: Point) -> Membership:
+def _whole_run(backup: Backup) -> Run:
     """Ignore consistency groups: a complete group says nothing about the other PVCs of its run."""
-    return replace(read_membership(point.key, point.backup_name, point.tags, None), group="", group_size=0)
+    return replace(backup.run, group="", group_size=0, server_volumes=())
 
 
-def _describe_run(backups: Sequence[Point]) -> _Run:
-    members = [*map(_membership, backups)]
-    return _Run(
+def _describe_run(backups: Sequence[Backup]) -> _PolicyRun:
+    run = _whole_run(backups[0])
+    members = [(each.volume_id, _whole_run(each)) for each in backups]
+    return _PolicyRun(
         site=backups[0].key.site,
         first_snapshot_at=backups[0].at,
-        is_complete=members[0].knows_its_size and members[0].is_complete_with(members),
-        has_restored_volume=any(lineage.RESTORED_FROM in each.metadata for each in backups),
+        is_complete=run.knows_its_size and run.is_complete_with(members),
+        has_restored_volume=any(each.is_restored for each in backups),
     )
 
 
-def _follows(run: _Run, backup: Point) -> bool:
+def _follows(run: _PolicyRun, backup: Backup) -> bool:
     """Return True for a later run of the same applications. Two independent sites may have policies of one name, so
     that of another site counts only after a failover."""
     if backup.tags.get(lineage.MOVED_TO_TAG) == run.site:

@@ -1,21 +1,7 @@
-"""Chooses the backups to restore together, or for a standby. Pure functions. docs/reference/runs.md is the manual.
+"""The one choice of backups: for volumes, PVCs, servers, rollbacks, standbys and the web UI. Pure functions.
 
 Every volume starts with its newest backup. `_decide` then moves some volumes back to an older run, or leaves them without
-a backup. Whether a run is complete is an input, which `run_history` has read from the bank:
-
-| field of `RunBackup` | meaning |
-|---|---|
-| `policy` | the policy that made the backup; empty for a manual one |
-| `run`, `run_key` | one attempt of a policy, one set or one command. The key is site, policy and run. |
-| `original_run` | the same as `run`, except that a repeat of failed backups has the run that it repeats |
-| `number` | counts the runs of the policy; 0 if it is not recorded |
-| `is_made_alone` | the backup is a run of its own |
-| `group` | its consistency group: a policy with hooks, a server or a manual set; empty if it has none |
-| `is_complete` | the bank has all volumes of its group, or else of its run, also those that are not requested |
-| `members` | the volume IDs of a complete group |
-| `missing` | what an incomplete run lacks. A run with neither this nor `is_complete` was not checked. |
-| `is_restored` | a restore has created the volume. Older backups in the history may then have another volume ID. |
-| `meets_objective` | it is recent enough to protect a PVC of its ClusterBackupBank; None in other banks |
+a backup. Whether a run is complete is an input, which `run_members` has checked. docs/reference/runs.md is the manual.
 """
 
 from __future__ import annotations
@@ -26,18 +12,20 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.errors import format_names
-from cinderbank.facts import RunBackup
+from cinderbank.lineage import MOVED_TO_TAG
 from cinderbank.time_format import format_time
 
 RUNS_DIFFER = "BackupsOfDifferentRuns"
+NO_COMMON_RUN = "NoCommonRun"
 MAX_RUNS_BACK = 2
 GROUP_LIFETIME = timedelta(hours=36)
 """A volume leaves its group once another policy's backup of it is this much newer, so that an old set holds nothing back."""
 
-Histories = Mapping[str, Sequence[RunBackup]]
+Histories = Mapping[str, Sequence[Backup]]
 """The usable backups of each requested volume, newest first. The key is the name that messages use."""
-_Run = Mapping[str, RunBackup]
+_RunBackups = Mapping[str, Backup]
 """The backups of one run, by the same names."""
 
 
@@ -64,12 +52,18 @@ class HeldBackVolumes:
 
 @dataclass(slots=True)
 class RunChoice:
-    backups: dict[str, RunBackup]
+    backups: dict[str, Backup]
     groups: list[Sequence[str]] = field(default_factory=list)
     """The volumes that were chosen together because they need each other."""
     held_back: list[HeldBackVolumes] = field(default_factory=list)
     related: list[Sequence[str]] = field(default_factory=list)
     """The volumes that share a policy, a run or a group. A plan mixes runs if their backups are of different ones."""
+    moved: list[str] = field(default_factory=list)
+    """The PVCs that get the final backup of a move."""
+
+    def without_consent(self) -> set[str]:
+        """Return the volumes that get nothing until the user has chosen between old data and mixed runs."""
+        return set[str]().union(*(held.names for held in self.held_back if held.needs_consent))
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,14 +71,46 @@ class _Decision:
     """These volumes get their backups of `run`, or none at all if that is empty."""
 
     volumes: Histories
-    run: _Run
+    run: _RunBackups
     is_group: bool = False
     joined_group: Histories | None = None
     """For volumes that are new in a group: the whole group, so that the message can say what its newest run lacks."""
 
 
-def choose_backups(histories: Histories, mode: RunChoiceMode = RunChoiceMode.GROUPS) -> RunChoice:
-    """Choose a backup for each volume according to `mode`. Every history must have at least one backup."""
+def choose_backups(
+    histories: Histories, mode: RunChoiceMode = RunChoiceMode.GROUPS, with_moves: Histories | None = None
+) -> RunChoice:
+    """Choose a backup for each volume according to `mode`. Every history must have at least one backup. `with_moves`
+    has the usable backups of PVCs in any order, including those that other sites made to move them to the wanted one."""
+    choice = _choose_runs(histories, mode)
+    final_backups = {}
+    for name, listed in (with_moves or {}).items():
+        if final := _newer_final_backup(listed, choice.backups.get(name)):
+            final_backups[name] = final
+    if not final_backups:
+        return choice
+    # Their own histories are outdated, and must not hold back the other volumes.
+    choice = _choose_runs(_only((name for name in histories if name not in final_backups), histories), mode)
+    choice.backups |= final_backups
+    choice.moved.extend(final_backups)
+    return choice
+
+
+def _newer_final_backup(listed: Sequence[Backup], chosen: Backup | None) -> Backup | None:
+    """Return the final backup of a move that a PVC gets instead of `chosen`, if any. Until the target of the move has
+    backed the PVC up, its own backups are from before the failover, or it has none."""
+    final = max((each for each in listed if MOVED_TO_TAG in each.tags), key=_rank, default=None)
+    if final is None:
+        return None
+    if chosen is None:
+        # The target has no backup, or its stale one makes the name ambiguous. Later backups need the user's decision.
+        return final if all(each.rank <= final.rank for each in listed) else None
+    if chosen.site == final.site:
+        return None  # the search has seen the final run, and has passed it over only if it is incomplete
+    return final if chosen.at < final.at else None
+
+
+def _choose_runs(histories: Histories, mode: RunChoiceMode) -> RunChoice:
     choice = RunChoice({name: history[0] for name, history in histories.items()})
     groups = _current_groups(histories)
     for decision in _decide(histories, groups, mode):
@@ -137,43 +163,43 @@ def _needs_consent(decision: _Decision, mode: RunChoiceMode) -> bool:
 def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
     """Return the site and name of each volume's groups: those that any of its backups names, unless it has left.
     Each volume leaves on its own, so one can remain in a group that all others have left."""
-    last_complete = {(each.site, each.group): each for each in _complete_oldest_first(histories)}
+    last_complete = {(each.site, each.run.group): each for each in _complete_oldest_first(histories)}
     groups: dict[str, set[Hashable]] = {name: set() for name in histories}
     for name, history in histories.items():
         for position, backup in enumerate(history):
-            if not backup.group:
+            if not backup.run.group:
                 continue
-            if _was_removed_from_group(backup, last_complete.get((backup.site, backup.group))):
+            if _was_removed_from_group(backup, last_complete.get((backup.site, backup.run.group))):
                 continue
             if any(_ends_group(newer, backup) for newer in history[:position]):
                 continue
-            groups[name].add((backup.site, backup.group))
+            groups[name].add((backup.site, backup.run.group))
     return groups
 
 
-def _was_removed_from_group(backup: RunBackup, last_complete: RunBackup | None) -> bool:
+def _was_removed_from_group(backup: Backup, last_complete: Backup | None) -> bool:
     """Return True if the group has since been complete without this volume, which was deselected or detached."""
     if last_complete is None:
         return False
-    return last_complete.snapshot_at > backup.snapshot_at and backup.volume_id not in last_complete.members
+    return last_complete.at > backup.at and backup.volume_id not in last_complete.run.members
 
 
-def _ends_group(newer: RunBackup, older: RunBackup) -> bool:
+def _ends_group(newer: Backup, older: Backup) -> bool:
     """Return True if the newer backup of a volume shows that the group of the older one no longer applies."""
-    if newer.group and not newer.is_complete:
+    if newer.run.group and not newer.run.is_complete:
         # The volume may have to go back to the older backup, and then needs the members of that time.
         return False
-    if not newer.policy:
+    if not newer.run.policy:
         # A manual backup says nothing about a policy. But a complete manual group replaces an earlier manual one.
-        return bool(newer.group) and not older.policy
-    if newer.policy == older.policy:
+        return bool(newer.run.group) and not older.run.policy
+    if newer.run.policy == older.run.policy:
         # The policy's later run shows its current group, or that its hooks were removed.
         return True
     if newer.volume_id != older.volume_id:
         # The volume was restored, and another policy has taken over.
         return True
     # A second policy may run beside the group's own. Only time shows that it has replaced that.
-    return newer.snapshot_at - older.snapshot_at > GROUP_LIFETIME
+    return newer.at - older.at > GROUP_LIFETIME
 
 
 # Which run a consistency group gets
@@ -197,36 +223,36 @@ def _choose_for_group(group: Histories) -> list[_Decision]:
 def _safe_backups(group: Histories) -> Histories:
     """Return the histories without the backups that the group must not get. A later run outside the group is
     trusted unless it is known to be incomplete; any other must be known to be complete."""
-    grouped = [each for each in _all_backups(group) if each.group]
-    complete_runs = {(each.run_key, each.group) for each in grouped if each.is_complete}
-    formed_at = min(each.snapshot_at for each in grouped)
+    grouped = [each for each in _all_backups(group) if each.run.group]
+    complete_runs = {(each.run_key, each.run.group) for each in grouped if each.run.is_complete}
+    formed_at = min(each.at for each in grouped)
 
-    def is_safe(backup: RunBackup) -> bool:
-        if backup.group:
+    def is_safe(backup: Backup) -> bool:
+        if backup.run.group:
             # The check of one member counts for all. That of another may have stopped at a newer run.
-            return (backup.run_key, backup.group) in complete_runs
-        if backup.snapshot_at > formed_at:
+            return (backup.run_key, backup.run.group) in complete_runs
+        if backup.at > formed_at:
             # A manual run or a second policy, such as the last backup before a planned move. It has newer data.
-            return not backup.missing
+            return not backup.run.missing
         # The run is from before the hooks were added. If the group has never been complete, some members are unknown,
         # and only a complete run can have them all. A backup that was made alone is complete, but has no others.
-        return backup.is_complete and not backup.is_made_alone
+        return backup.run.is_complete and not backup.is_made_alone
 
     return {name: list(filter(is_safe, history)) for name, history in group.items()}
 
 
 def _joined_since_last_complete_run(group: Histories, safe: Histories) -> list[str]:
     """Return the volumes that were added to the group after its last complete run. Without such a run, return none."""
-    complete_runs = {(each.run_key, each.group): each for each in _complete_oldest_first(group) if each.group}
+    complete_runs = {(each.run_key, each.run.group): each for each in _complete_oldest_first(group) if each.run.group}
     if not complete_runs:
         return []
-    members = max(complete_runs.values(), key=_snapshot_time).members
+    members = max(complete_runs.values(), key=_rank).run.members
     requested_ids = {each.volume_id for each in _all_backups(group)}
     is_member_absent = not requested_ids.issuperset(members)
     joined = []
     for name, history in group.items():
-        was_in_complete_group = any(each.group for each in safe[name])
-        is_listed_as_member = any(each.group and each.volume_id in members for each in history)
+        was_in_complete_group = any(each.run.group for each in safe[name])
+        is_listed_as_member = any(each.run.group and each.volume_id in members for each in history)
         # After a failback, a restored volume may be the absent member under a new ID. The run is then outdated.
         may_replace_member = history[0].is_restored and is_member_absent
         if not (was_in_complete_group or is_listed_as_member or may_replace_member):
@@ -240,16 +266,18 @@ def _joined_since_last_complete_run(group: Histories, safe: Histories) -> list[s
 def _choose_same_run(ungrouped: Histories) -> list[_Decision]:
     """Move each volume back to its newest complete run. These volumes do not need each other, so wherever that run is
     of no use, they keep their newest backups."""
-    last_of_policy = {(each.site, each.policy): each for each in _complete_oldest_first(ungrouped) if each.policy}
-    runs: dict[Hashable, dict[str, RunBackup]] = defaultdict(dict)
+    last_of_policy = {
+        (each.site, each.run.policy): each for each in _complete_oldest_first(ungrouped) if each.run.policy
+    }
+    runs: dict[Hashable, dict[str, Backup]] = defaultdict(dict)
     for name, history in ungrouped.items():
-        backup = next((each for each in history if each.is_complete), None)
+        backup = next((each for each in history if each.run.is_complete), None)
         if backup is None:
             continue
         if backup.meets_objective is False and backup != history[0]:
             continue  # the PVC has counted as protected by its newer backup, whatever became of the others
-        last = last_of_policy.get((backup.site, backup.policy))
-        if last is not None and last.original_run != backup.original_run:
+        last = last_of_policy.get((backup.site, backup.run.policy))
+        if last is not None and last.run.original_id != backup.run.original_id:
             continue  # the policy has a later complete run, so it no longer selects this volume
         runs[_run_with_repeats(backup)][name] = backup
     recent = [run for run in runs.values() if _count_runs_back(ungrouped, run) <= MAX_RUNS_BACK]
@@ -259,9 +287,9 @@ def _choose_same_run(ungrouped: Histories) -> list[_Decision]:
 # Runs and histories
 
 
-def _newest_common_run(histories: Histories) -> _Run:
+def _newest_common_run(histories: Histories) -> _RunBackups:
     """Return the newest run that has a backup in each of these histories, or an empty one."""
-    runs: dict[Hashable, dict[str, RunBackup]] = defaultdict(dict)
+    runs: dict[Hashable, dict[str, Backup]] = defaultdict(dict)
     for name, history in histories.items():
         for backup in history:
             runs[backup.run_key].setdefault(name, backup)
@@ -270,18 +298,18 @@ def _newest_common_run(histories: Histories) -> _Run:
     return common[0] if common else {}
 
 
-def _count_runs_back(histories: Histories, run: _Run) -> int:
+def _count_runs_back(histories: Histories, run: _RunBackups) -> int:
     """Count the runs that are newer than `run`. Run numbers also reveal those that retention has deleted."""
     chosen = next(iter(run.values()))
     newer = _newer_runs(histories, run)
-    of_same_policy = [each for each in newer if (each.site, each.policy) == (chosen.site, chosen.policy)]
-    newest_number = max((each.number for each in of_same_policy), default=chosen.number)
-    return max(len(newer), newest_number - chosen.number)
+    of_same_policy = [each for each in newer if (each.site, each.run.policy) == (chosen.site, chosen.run.policy)]
+    newest_number = max((each.run.number for each in of_same_policy), default=chosen.run.number)
+    return max(len(newer), newest_number - chosen.run.number)
 
 
-def _newer_runs(histories: Histories, run: _Run) -> list[RunBackup]:
+def _newer_runs(histories: Histories, run: _RunBackups) -> list[Backup]:
     """Return one backup of each run in which a volume of `run` has a newer backup. A run and its repeats count once."""
-    newer: dict[Hashable, RunBackup] = {}
+    newer: dict[Hashable, Backup] = {}
     for name, chosen in run.items():
         history = histories[name]
         for backup in history[: history.index(chosen)]:
@@ -289,26 +317,26 @@ def _newer_runs(histories: Histories, run: _Run) -> list[RunBackup]:
     return list(newer.values())
 
 
-def _run_with_repeats(backup: RunBackup) -> Hashable:
-    return backup.site, backup.policy, backup.original_run
+def _run_with_repeats(backup: Backup) -> Hashable:
+    return backup.site, backup.run.policy, backup.run.original_id
 
 
 def _only(names: Iterable[str], histories: Histories) -> Histories:
     return {name: histories[name] for name in names}
 
 
-def _all_backups(histories: Histories) -> Iterator[RunBackup]:
+def _all_backups(histories: Histories) -> Iterator[Backup]:
     for history in histories.values():
         yield from history
 
 
-def _complete_oldest_first(histories: Histories) -> list[RunBackup]:
+def _complete_oldest_first(histories: Histories) -> list[Backup]:
     """Return the backups of complete runs. A dictionary that is built from them has the newest for each key."""
-    return sorted((each for each in _all_backups(histories) if each.is_complete), key=_snapshot_time)
+    return sorted((each for each in _all_backups(histories) if each.run.is_complete), key=_rank)
 
 
-def _snapshot_time(backup: RunBackup) -> datetime:
-    return backup.snapshot_at
+def _rank(backup: Backup) -> tuple[bool, datetime, str]:
+    return backup.rank
 
 
 def _connected_names(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
@@ -331,7 +359,7 @@ def _connected_names(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
 
 
 def _related_names(
-    histories: Histories, groups: Mapping[str, set[Hashable]], chosen: Mapping[str, RunBackup]
+    histories: Histories, groups: Mapping[str, set[Hashable]], chosen: Mapping[str, Backup]
 ) -> Iterator[list[str]]:
     """Connect the volumes that share a group or a policy, or of which one has a backup in the run that another gets."""
     chosen_runs = {each.run_key for each in chosen.values()}
@@ -339,21 +367,21 @@ def _related_names(
     for name, backup in chosen.items():
         own_runs = {each.run_key for each in histories[name]}
         links[name] = groups[name].union(own_runs & chosen_runs)
-        if backup.policy:
-            links[name].add(backup.policy)
+        if backup.run.policy:
+            links[name].add(backup.run.policy)
     return _connected_names(links)
 
 
-def _skipped_backups(decision: _Decision) -> list[RunBackup]:
+def _skipped_backups(decision: _Decision) -> list[Backup]:
     """Return the newest backup of each volume that does not get it."""
     return [history[0] for name, history in decision.volumes.items() if history[0] != decision.run.get(name)]
 
 
 def _explain(decision: _Decision) -> str:
     names = format_names(list(decision.volumes))
-    newest = max(_skipped_backups(decision), key=_snapshot_time)
+    newest = max(_skipped_backups(decision), key=_rank)
     missing = _describe_missing(newest, decision.joined_group or decision.volumes)
-    cause = f"the newest, of {format_time(newest.snapshot_at)}, is skipped because it has no usable backup of {missing}"
+    cause = f"the newest, of {format_time(newest.at)}, is skipped because it has no usable backup of {missing}"
     if not decision.run:
         return f"no complete run of {names} was found; {cause}"
     in_bank = len(_newer_runs(decision.volumes, decision.run))
@@ -365,27 +393,27 @@ def _explain(decision: _Decision) -> str:
     return f"the last complete run of {names} is of {age}. The bank has {in_bank} newer {noun}; {cause}"
 
 
-def _describe_missing(backup: RunBackup, histories: Histories) -> str:
+def _describe_missing(backup: Backup, histories: Histories) -> str:
     """Name the requested volumes that the backup's run lacks, or else the others that it lacks."""
     absent = []
     for name, history in histories.items():
         if all(each.run_key != backup.run_key for each in history):
             absent.append(name)
-    return format_names(absent) or backup.missing or "at least one volume"
+    return format_names(absent) or backup.run.missing or "at least one volume"
 
 
-def describe_mixed_runs(backups: Mapping[str, RunBackup]) -> str:
+def describe_mixed_runs(backups: Mapping[str, Backup]) -> str:
     """Return a warning that lists the runs of these backups, or "" if they are of one run."""
     runs: dict[Hashable, list[str]] = defaultdict(list)
-    for name in sorted(backups, key=lambda name: backups[name].snapshot_at):
+    for name in sorted(backups, key=lambda name: backups[name].at):
         runs[backups[name].run_key].append(name)
     if len(runs) <= 1:
         return ""
-    listed = [f"{format_names(names)} of {format_time(backups[names[0]].snapshot_at)}" for names in runs.values()]
+    listed = [f"{format_names(names)} of {format_time(backups[names[0]].at)}" for names in runs.values()]
     return (
         f"the backups are from different runs, and may not be consistent with each other: {format_names(listed, '; ')}"
     )
 
 
-def last_snapshot_at(backups: Iterable[RunBackup]) -> datetime:
-    return max(each.snapshot_at for each in backups)
+def last_snapshot_at(backups: Iterable[Backup]) -> datetime:
+    return max(each.at for each in backups)

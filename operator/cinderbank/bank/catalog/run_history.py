@@ -6,8 +6,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import begun_at, first_id
-from cinderbank.bank.catalog.run_members import ReadUsable, RunChecker, RunMember
+from cinderbank.bank.catalog.run_members import ReadUsable, RunChecker
 from cinderbank.bank.catalog.volume_listing import SiteListing
 from cinderbank.facts import PointKey
 
@@ -24,15 +25,15 @@ class HistoryReader(RunChecker):
         super().__init__(read_usable, wanted_at)
         self.list_site = list_site
 
-    def _nearest_keys(self, backup: RunMember) -> Iterator[PointKey]:
-        own = backup.membership
+    def _nearest_keys(self, backup: Backup) -> Iterator[PointKey]:
+        own = backup.run
         began = min(begun_at(backup.key.backup_id), _LATEST)
         first = first_id(began - _MAX_RUN_DURATION)
         last = first_id(began + _MAX_RUN_DURATION)
         keys: list[PointKey] = []
         for volume_id, volume in self.list_site(backup.key.site).volumes.items():
             may_be_member = not own.server_volumes or volume_id in own.server_volumes
-            if may_be_member and volume_id != own.volume_id:
+            if may_be_member and volume_id != backup.volume_id:
                 positions = range(volume.ids.before(first), volume.ids.before(last))
                 keys += [PointKey(*volume.key(position)) for position in positions]
         keys.sort(key=lambda key: abs(begun_at(key.backup_id) - began))

@@ -29,11 +29,11 @@ from typing import TypeVar
 
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
+from cinderbank.bank.catalog.backup import DAMAGED, Backup, VolumeKey
 from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW, build_namesake, is_younger
 from cinderbank.bank.catalog.run_history import HistoryReader
-from cinderbank.bank.catalog.run_members import RunMember
 from cinderbank.bank.catalog.search_cache import SearchCache, refresh_volume
-from cinderbank.bank.catalog.selector import Point, SelectorDecision, VolumeKey
+from cinderbank.bank.catalog.selector import SelectorDecision
 from cinderbank.bank.catalog.volume_listing import SiteListing, SiteTooLargeError, VolumeListing
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
@@ -45,7 +45,6 @@ from cinderbank.facts import (
     BackupSelector,
     ChunkPresence,
     PointKey,
-    RunBackup,
     RunWarning,
     SelectedBackup,
     Selection,
@@ -78,17 +77,32 @@ CLOCK_SKEW = timedelta(hours=1)
 class _LimitReachedError(Exception): ...
 
 
-def read_point(store: ObjectStore, keyring: Keyring | None, key: CommitKey) -> tuple[Point, str]:
+@dataclass(frozen=True, slots=True)
+class VolumeHistory:
+    """What a selector means, and what `choose_backups` needs to go further back."""
+
+    selected: SelectedBackup
+    newest: Backup
+    backups: tuple[Backup, ...]
+    """The newest and those before it, each with the state of its run."""
+    group_members: tuple[Backup, ...]
+    """The backups in the runs of its consistency groups, back to the last complete one."""
+
+    def to_selection(self) -> SelectedBackup:
+        return replace(self.selected, history=tuple(each.to_history_entry() for each in self.backups))
+
+
+def read_point(store: ObjectStore, keyring: Keyring | None, key: CommitKey) -> tuple[Backup, str]:
     """Read a manifest, or raise. Return its summary and its digest, which is not compared with the commit record."""
     read = state.read_manifest(store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
     if read is None:
         raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
     # Checked before its names are used: a forged manifest could state any volume name.
     state.refuse_plain(read[0], keyring)
-    return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
+    return Backup.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
 
 
-def keys_around_restores(points: Iterable[Point], listed: Mapping[VolumeKey, VolumeListing]) -> set[CommitKey]:
+def keys_around_restores(points: Iterable[Backup], listed: Mapping[VolumeKey, VolumeListing]) -> set[CommitKey]:
     """Return the backups that show whether a volume has changed since a younger one of its lineage was restored."""
     keys: set[CommitKey] = set()
     for namesakes in selector.group_by_lineage(points):
@@ -126,7 +140,7 @@ class BackupSearch:
     """True during the first step once it has cached manifests with which the next search can continue."""
     _allowed: int = 0
     """How many backups may be in `_read`."""
-    _read: dict[PointKey, Point | None] = field(default_factory=dict)
+    _read: dict[PointKey, Backup | None] = field(default_factory=dict)
     """The backups read so far. None if the commit record is void or the backup was deleted."""
     _unconfirmed: dict[PointKey, str] = field(default_factory=dict)
     """The manifest digests that are not yet compared with their commit records. Empty for a cached manifest."""
@@ -233,7 +247,7 @@ class BackupSearch:
         present = end if stored.ids[end - 1] < self._future_id else stored.ids.before(self._future_id)
         return chain(reversed(range(present)), reversed(range(present, end)))
 
-    def _read_oldest(self, volume: VolumeKey) -> Point | None:
+    def _read_oldest(self, volume: VolumeKey) -> Backup | None:
         own = self._volumes[volume]
         if own.misdated:
             *_, oldest = self._positions(own)
@@ -268,7 +282,7 @@ class BackupSearch:
         related = [each for each in self._points() if each.origin in origins]
         _map_reads(self._load_point, sorted(keys_around_restores(related, self._volumes)))
 
-    def _candidates(self, newest: Iterable[Point | None]) -> list[Point]:
+    def _candidates(self, newest: Iterable[Backup | None]) -> list[Backup]:
         heads = list(filter(None, newest))
         matching = {each.volume: each.last_claim for each in heads if selector.matches_volume(each, self.selector)}
         pvcs = set(matching.values()) - {None}
@@ -278,10 +292,12 @@ class BackupSearch:
         if cached := self._kept.get(volume[0]):
             self._volumes[volume] = refresh_volume(self.store, cached[0], self._volumes[volume].volume_id)
 
-    def _read_ends(self, read: Callable[[VolumeKey], Point | None], volumes: Sequence[VolumeKey]) -> list[Point | None]:
+    def _read_ends(
+        self, read: Callable[[VolumeKey], Backup | None], volumes: Sequence[VolumeKey]
+    ) -> list[Backup | None]:
         """Use `read` to get the newest or oldest backup of each volume. This does not count for `MAX_MANIFESTS`."""
         budget = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
-        self._allowed, found = MAX_KEYS, list[Point | None]()
+        self._allowed, found = MAX_KEYS, list[Backup | None]()
         try:
             with self._cache.turn if len(volumes) > MAX_SERIAL_READS else nullcontext():
                 # An earlier search may have read nearly all. Threads would then cost more than they save.
@@ -294,13 +310,13 @@ class BackupSearch:
         finally:
             self._allowed = min(len(self._read) + budget, MAX_KEYS)
 
-    def _points_as_of(self, volume: VolumeKey) -> Iterator[Point]:
+    def _points_as_of(self, volume: VolumeKey) -> Iterator[Backup]:
         stored = self._volumes[volume]
         for index in self._positions(stored):
             if (point := self._load_point(stored.key(index))) and selector.is_in_time(point, self.selector):
                 yield point
 
-    def _read_newest(self, volume: VolumeKey) -> Point | None:
+    def _read_newest(self, volume: VolumeKey) -> Backup | None:
         batch = zip(range(MAX_UNREADABLE), self._points_as_of(volume), strict=False)
         return next((point for _, point in batch if not point.unreadable), None)
 
@@ -360,7 +376,7 @@ class BackupSearch:
         readable = [each.volume for each in self._read_ends(self._read_oldest, unknown) if each and not each.unreadable]
         return any(_map_reads(lambda volume: any(not each.unreadable for each in self._points_as_of(volume)), readable))
 
-    def _doubtful_keys(self, chosen: Point | None) -> Iterator[CommitKey]:
+    def _doubtful_keys(self, chosen: Backup | None) -> Iterator[CommitKey]:
         """Yield the unread backups that may match and be newer than `chosen`, the last begun first. Volumes that have
         another PVC now come last: they may have had the wanted one."""
         volumes = selector.group_by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
@@ -381,7 +397,7 @@ class BackupSearch:
             )
 
     def _unread_keys(
-        self, stored: VolumeListing, chosen: Point | None, *, by_commit: bool = False
+        self, stored: VolumeListing, chosen: Backup | None, *, by_commit: bool = False
     ) -> Iterator[CommitKey]:
         """Yield the unread backups that were begun after `chosen`, and with `by_commit` those committed after its
         snapshot: a snapshot precedes its commit record, however long the backup has waited."""
@@ -408,10 +424,10 @@ class BackupSearch:
 
     # Reading one backup
 
-    def _points(self) -> list[Point]:
+    def _points(self) -> list[Backup]:
         return list(filter(None, self._read.values()))
 
-    def _load_point(self, key: CommitKey) -> Point | None:
+    def _load_point(self, key: CommitKey) -> Backup | None:
         if key not in self._read:
             if len(self._read) >= self._allowed:
                 raise _LimitReachedError
@@ -423,18 +439,18 @@ class BackupSearch:
                     is_kept = self._cache.keep(point, is_dry_run=self.selector.with_history)
                     if is_kept and self._is_first_step and not self._needs_tags:
                         self._has_gained = True
-                    point = selector.trim_point(point, self.selector.tags)
+                    point = point.trimmed(self.selector.tags)
                 self._read[key], self._unconfirmed[key] = self._with_faults(point), digest
             except CinderbankError as error:
                 self._read[key] = self._unreadable_point(key, error)
         return self._read[key]
 
-    def _cached_point(self, key: CommitKey) -> Point | None:
+    def _cached_point(self, key: CommitKey) -> Backup | None:
         return None if self._needs_tags else self._cache.point(key)
 
-    def _with_faults(self, point: Point) -> Point:
+    def _with_faults(self, point: Backup) -> Backup:
         site, backup_id, _ = point.key
-        fault = selector.DAMAGED if (site, backup_id) in self._damaged else ""
+        fault = DAMAGED if (site, backup_id) in self._damaged else ""
         stored = self._volumes[point.volume]
         # A false date in the ID does no harm once the store's clock has corrected it: snapshots have the cloud's time.
         is_future = stored.order_id(backup_id) >= self._future_id or point.at >= self.now + listing.MAX_ID_CLOCK_SKEW
@@ -447,7 +463,7 @@ class BackupSearch:
         """Check for a tombstone if the site's listing is cached. A fresh listing has no deleted backups."""
         return key.site in self._kept and state.has_tombstone(self.store, *key.session)
 
-    def _unreadable_point(self, key: CommitKey, error: CinderbankError) -> Point | None:
+    def _unreadable_point(self, key: CommitKey, error: CinderbankError) -> Backup | None:
         """Describe an unreadable backup, or return None if it is void or deleted. Re-raise a failure of the store."""
         if state.is_store_failure(error):
             raise error
@@ -457,11 +473,11 @@ class BackupSearch:
             self._key_problem = self._key_problem or error
         corrected = self._volumes[key.site, key.volume_id].misdated.get(key.backup_id)
         unreadable = UnreadableBackup(error.reason, error.message)
-        return Point(
+        return Backup(
             key=key, at=corrected or listing.begun_at(key.backup_id), unreadable=unreadable, committed_at=corrected
         )
 
-    def _confirm(self, point: Point) -> Point | None:
+    def _confirm(self, point: Backup) -> Backup | None:
         """Compare a manifest with its commit record. Return the corrected backup, or None if it is void or deleted."""
         key = CommitKey(*point.key)
         if key in self._unconfirmed:
@@ -473,14 +489,14 @@ class BackupSearch:
                     manifest = state.read_committed_manifest(
                         self.store, commit, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
                     )
-                    point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
-                    self._read[key] = self._with_faults(selector.trim_point(point, self.selector.tags))
+                    point = Backup.of(manifest.description, fingerprint=manifest.fingerprint)
+                    self._read[key] = self._with_faults(point.trimmed(self.selector.tags))
             except CinderbankError as error:
                 self._read[key] = self._unreadable_point(key, error)
             del self._unconfirmed[key]
         return self._read[key]
 
-    def _verify(self, point: Point) -> None:
+    def _verify(self, point: Backup) -> None:
         if len(self._verified) >= MAX_VERIFIED:
             raise _LimitReachedError
         key = CommitKey(*point.key)
@@ -492,13 +508,13 @@ class BackupSearch:
             self._read[key] = self._unreadable_point(key, error)
         self._verified.add(key)
 
-    def _is_proven(self, point: Point) -> bool:
+    def _is_proven(self, point: Backup) -> bool:
         is_verified = point.key in self._verified or not self.selector.require_verified
         return is_verified and point.key not in self._unconfirmed
 
     # The runs of the chosen volume
 
-    def read_history(self, chosen: SelectedBackup, store: ObjectStore) -> tuple[RunBackup, ...]:
+    def read_history(self, chosen: SelectedBackup, store: ObjectStore) -> VolumeHistory:
         """Return the recent backups of the chosen volume, with their runs. Call it after `select`, with a store that
         has a new time limit. After `OutOfTime`, the next search continues."""
         self.store, self._allowed = store, sys.maxsize
@@ -509,21 +525,23 @@ class BackupSearch:
                 return self._cache.shelves(store, site, None)[0]
             return self._sites[site]
 
-        def read_usable(keys: Sequence[PointKey]) -> Iterator[RunMember]:
+        def read_usable(keys: Sequence[PointKey]) -> Iterator[Backup]:
             found = {key: cached.get(key) for key in keys if (key.site, key.backup_id) not in self._damaged}
             new = [key for key, each in found.items() if each is None]
             found.update(zip(new, map_parallel(self._read_member, new, READERS), strict=True))
-            return (it for it in found.values() if it and it.snapshot_at <= (self.selector.as_of or it.snapshot_at))
+            return (it for it in found.values() if it and selector.is_in_time(it, self.selector))
 
         point = next(each for each in self._points() if each.key[:2] == (chosen.site, chosen.backup_id))
         older = (each.key for each in self._backups_before(point))
         wanted_at = min(self.now, self.selector.as_of or self.now)
-        return HistoryReader(cache(list_site), read_usable, wanted_at).history(chain([point.key], older))
+        reader = HistoryReader(cache(list_site), read_usable, wanted_at)
+        backups = reader.history(chain([point.key], older))
+        return VolumeHistory(chosen, point, backups, tuple(reader.group_members(backups)))
 
-    def _backups_before(self, chosen: Point) -> Iterator[Point]:
+    def _backups_before(self, chosen: Backup) -> Iterator[Backup]:
         """Yield the earlier matches of the chosen volume, then those that the selector found before its restore."""
 
-        def matches(volume: VolumeKey, until: datetime) -> Iterator[Point]:
+        def matches(volume: VolumeKey, until: datetime) -> Iterator[Backup]:
             recent = islice(self._points_as_of(volume), MAX_MANIFESTS // 4)
             found = (it for it in recent if it.at <= until and it.key != chosen.key and not it.problem)
             return (each for each in found if selector.has_tags(each, self.selector))
@@ -538,7 +556,7 @@ class BackupSearch:
         earlier = (matches(each, born_at + SAME_RUN_WINDOW) for each in sorted(parents - {chosen.volume}))
         yield from heapq.merge(*earlier, key=lambda each: each.rank, reverse=True)
 
-    def _read_member(self, key: PointKey) -> RunMember | None:
+    def _read_member(self, key: PointKey) -> Backup | None:
         try:
             if (commit := state.read_ok_commit(self.store, *key)) is None:
                 return None
@@ -547,7 +565,7 @@ class BackupSearch:
             if state.is_store_failure(error):
                 raise
             return None
-        member = RunMember.of(manifest.description)
+        member = Backup.of(manifest.description).trimmed()
         if len(self._cache.run_members) < MAX_KEYS:
             self._cache.run_members[key] = member
         return member

@@ -21,9 +21,8 @@ from datetime import datetime, timedelta
 from itertools import islice
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog import listing, selector, volume_listing
-from cinderbank.bank.catalog.run_members import RunMember
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.volume_listing import SiteListing, SiteTooLargeError, VolumeListing
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
@@ -61,9 +60,9 @@ class SearchCache:
     _sites: dict[str, _CachedSite] = field(default_factory=dict)
     _large: set[str] = field(default_factory=set)
     """The sites whose backups are cached."""
-    _points: dict[PointKey, Point] = field(default_factory=dict)
+    _points: dict[PointKey, Backup] = field(default_factory=dict)
     _points_since: datetime | None = None
-    run_members: dict[PointKey, RunMember] = field(default_factory=dict)
+    run_members: dict[PointKey, Backup] = field(default_factory=dict)
     """Cached for `MAX_POINT_AGE` at a site of any size, because the dry runs of a command all read the same runs."""
 
     def shelves(self, store: ObjectStore, site: str, volume_id: VolumeId | None) -> tuple[SiteListing, datetime | None]:
@@ -117,16 +116,16 @@ class SearchCache:
                 volumes[key.volume_id] = volume.with_backup(key.backup_id, row.last_modified)
         return replace(cached, found=replace(cached.found, volumes=volumes), running=running, polled_at=began)
 
-    def point(self, key: PointKey) -> Point | None:
+    def point(self, key: PointKey) -> Backup | None:
         """Return the cached summary of a manifest, if any. It has only the tags of the PVC."""
         return self._points.get(key)
 
-    def keep(self, point: Point, *, is_dry_run: bool = False) -> bool:
+    def keep(self, point: Backup, *, is_dry_run: bool = False) -> bool:
         """Cache a backup's summary. Return False if that is not worth it, the cache is full or its text too long."""
         if (is_dry_run or point.key.site in self._large) and len(self._points) < MAX_CACHED_POINTS:
-            point = selector.trim_point(point)
+            point = point.trimmed()
             texts = (point.name, point.backup_name, *point.tags.values(), *point.metadata.values())
-            if sum(map(len, texts)) <= MAX_POINT_CHARS:
+            if sum(map(len, (*texts, *point.run.server_volumes))) <= MAX_POINT_CHARS:
                 self._points[point.key] = point
                 return True
         return False

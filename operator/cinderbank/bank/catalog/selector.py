@@ -6,11 +6,11 @@ that match, `bank.catalog.name_resolution` selects the current one.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from datetime import datetime
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 
 from cinderbank import lineage
+from cinderbank.bank.catalog.backup import Backup, VolumeKey, newest_first
 from cinderbank.bank.catalog.divergence import describe_divergence
 from cinderbank.bank.catalog.name_resolution import (
     DataState,
@@ -27,8 +27,7 @@ from cinderbank.bank.catalog.name_resolution import (
     without_replaced,
 )
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import BackupSelector, PointKey, RunWarning
-from cinderbank.ports.bank import BackupDescription, UnreadableBackup
+from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.time_format import format_time
 
 NEWER_SKIPPED = "NewerBackupPassedOver"
@@ -37,115 +36,10 @@ VOLUME_SUPERSEDED = "VolumeSuperseded"
 DIVERGED = "VolumesDiverged"
 NOT_ALL_SEARCHED = "NotAllSearched"
 
-KEY_REASONS = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
-"""The error reasons which mean that another encryption key would open the backup."""
-DAMAGED = "a read, a check or a restore drill found it damaged"
 MAX_WARNINGS = 8
 
-VolumeKey = tuple[str, str]
-"""The site and the volume ID."""
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Point:
-    """The part of a backup's manifest that a selector needs. `name` and `metadata` are those of the volume."""
-
-    key: PointKey
-    at: datetime
-    """Time of the snapshot. For an unreadable backup: when it was begun."""
-    name: str = ""
-    backup_name: str = ""
-    tags: Mapping[str, str] = field(default_factory=dict)
-    metadata: Mapping[str, str] = field(default_factory=dict)
-    unreadable: UnreadableBackup | None = None
-    fault: str = ""
-    """Why it must not be restored, although it can be read."""
-    is_future: bool = False
-    """True if its time is too far in the future to be trusted. It then counts as the oldest."""
-    committed_at: datetime | None = None
-    """When the store received its commit record. Only set if its ID or its snapshot has a false date."""
-    fingerprint: str = ""
-    """See `Manifest.fingerprint`. Empty if it is not known."""
-    owner: str = field(default="", compare=False)
-    """The namespace or project (`lineage.owner_tag`). It is a field because `trim_point` removes those tags."""
-    # Computed once: a search reads these several times for each of thousands of backups.
-    claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
-    """The backup's PVC, and the PVC that its volume was created for."""
-    origin: str = field(init=False, compare=False, repr=False)
-
-    def __post_init__(self) -> None:
-        pvcs = lineage.source_pvc(self.tags, self.metadata), lineage.source_pvc({}, self.metadata)
-        object.__setattr__(self, "claims", pvcs)
-        object.__setattr__(self, "owner", self.owner or lineage.owner_tag(self.tags))
-        object.__setattr__(self, "origin", lineage.origin_volume_id(self.key.volume_id, self.metadata))
-
-    @classmethod
-    def of(cls, about: BackupDescription, fault: str = "", fingerprint: str = "") -> Point:
-        key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_metadata(about.volume_metadata)
-        return cls(
-            key=key,
-            at=about.snapshot_at,
-            name=about.volume_name,
-            backup_name=about.backup_name,
-            tags=about.tags,
-            metadata=metadata,
-            fault=fault,
-            fingerprint=fingerprint,
-        )
-
-    @property
-    def volume(self) -> VolumeKey:
-        return self.key.site, self.key.volume_id
-
-    @property
-    def rank(self) -> tuple[bool, datetime, str]:
-        return not self.is_future, self.at, self.key.backup_id
-
-    @property
-    def claim(self) -> tuple[str, str] | None:
-        return self.claims[0]
-
-    @property
-    def last_claim(self) -> tuple[str, str] | None:
-        """The backup's PVC, or else the PVC that its volume was created for."""
-        return self.claims[0] or self.claims[1]
-
-    @property
-    def is_locked(self) -> bool:
-        return self.unreadable is not None and self.unreadable.reason in KEY_REASONS
-
-    @property
-    def problem(self) -> str:
-        if self.unreadable:
-            return f"it cannot be read ({self.unreadable.reason}): {self.unreadable.message[:500]}"
-        return self.fault or ("its time is in the future" if self.is_future else "")
-
-    def is_newer_than(self, other: Point) -> bool:
-        if self.committed_at is not None:
-            return self.committed_at >= other.at  # whatever its date says, its snapshot came before its commit
-        if self.unreadable or self.is_future:
-            return self.at > other.at or self.key.backup_id > other.key.backup_id
-        return self.rank > other.rank
-
-    def __str__(self) -> str:
-        name = self.name if len(self.name) <= 80 else f"{self.name[:79]}…"  # it comes from a manifest
-        detail = f"(site {self.key.site}), begun" if self.unreadable else f"({name!r}), of"
-        return f"backup {self.key.backup_id} of volume {self.key.volume_id} {detail} {format_time(self.at)}"
-
-
-def lineage_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
-    names = (*lineage.RESTORE_METADATA_KEYS, lineage.CSI_PVC_NAMESPACE, lineage.CSI_PVC_NAME)
-    return {name: metadata[name] for name in names if name in metadata}
-
-
-def trim_point(point: Point, tags: Iterable[str] = ()) -> Point:
-    """Return the backup with only `tags` and the tags of its PVC, because thousands are kept in memory."""
-    names = (*tags, lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG, lineage.UNBOUND_TAG)
-    kept = {name: point.tags[name] for name in names if name in point.tags}
-    return replace(point, tags=kept, metadata=lineage_metadata(point.metadata))
-
-
-def is_in_time(point: Point, wanted: BackupSelector) -> bool:
+def is_in_time(point: Backup, wanted: BackupSelector) -> bool:
     return wanted.as_of is None or point.at <= wanted.as_of
 
 
@@ -153,7 +47,7 @@ def wanted_pvc(wanted: BackupSelector) -> tuple[str, str] | None:
     return lineage.source_pvc(wanted.tags, {})
 
 
-def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
+def has_tags(point: Backup, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
     """Return True if the tags and backupName match. The backup counts as having the two tags of its PVC, even if only
     its volume's metadata names the PVC. `claim` is a PVC to assume instead."""
     tags = dict(point.tags)
@@ -163,34 +57,34 @@ def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None
     return not point.unreadable and is_named and wanted.tags.items() <= tags.items()
 
 
-def matches_volume(newest: Point, wanted: BackupSelector) -> bool:
+def matches_volume(newest: Backup, wanted: BackupSelector) -> bool:
     """Return True if the volume with this newest backup has the wanted name, and has or had the wanted PVC."""
     return wanted.volume_name in (None, newest.name) and wanted_pvc(wanted) in (None, *newest.claims)
 
 
-def group_by_volume(points: Iterable[Point]) -> dict[VolumeKey, list[Point]]:
+def group_by_volume(points: Iterable[Backup]) -> dict[VolumeKey, list[Backup]]:
     """Return the readable backups of each volume, the newest first. Unreadable ones are left out."""
-    found: dict[VolumeKey, list[Point]] = {}
-    for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
+    found: dict[VolumeKey, list[Backup]] = {}
+    for point in newest_first(each for each in points if not each.unreadable):
         found.setdefault(point.volume, []).append(point)
     return found
 
 
 @dataclass(frozen=True, slots=True)
 class SelectorDecision:
-    chosen: Point | None = None
-    rivals: tuple[Point, ...] = ()
+    chosen: Backup | None = None
+    rivals: tuple[Backup, ...] = ()
     """If a person must choose: the newest backup of each volume in question."""
     are_copies: bool = False
     """True if restores connect all rivals."""
-    locked: Point | None = None
+    locked: Backup | None = None
     """A newer backup that may match, and that a key would open. Nothing may be restored then."""
     warnings: tuple[RunWarning, ...] = ()
     diverged: tuple[Namesake, ...] = ()
     """With `are_copies`: the rivals, with their histories."""
 
 
-def choose(points: Iterable[Point], wanted: BackupSelector) -> SelectorDecision:
+def choose(points: Iterable[Backup], wanted: BackupSelector) -> SelectorDecision:
     """Choose the backup that the selector means. All `points` must have the wanted site and volume ID."""
     points = _relevant_points([each for each in points if is_in_time(each, wanted)], wanted)
     volumes = group_by_volume(points)
@@ -201,7 +95,7 @@ def choose(points: Iterable[Point], wanted: BackupSelector) -> SelectorDecision:
     )
     if named := current_namesake(namesakes):
         namesakes = _with_successors(namesakes, named, candidates.values())
-    remaining, damaged = list(namesakes), list[Point]()
+    remaining, damaged = list(namesakes), list[Backup]()
     while namesake := current_namesake(remaining):
         own = matching[namesake.site, namesake.id]
         if chosen := next((each for each in own if not each.fault), None):
@@ -229,7 +123,7 @@ def choose(points: Iterable[Point], wanted: BackupSelector) -> SelectorDecision:
     )
 
 
-def _relevant_points(points: list[Point], wanted: BackupSelector) -> list[Point]:
+def _relevant_points(points: list[Backup], wanted: BackupSelector) -> list[Backup]:
     """Drop the volumes that can change neither the choice nor a warning, as they may be thousands. Keep those that have
     or had the name or the PVC, share a PVC or a lineage with such a volume, or have an unreadable backup."""
     pvc = wanted_pvc(wanted)
@@ -245,7 +139,7 @@ def _relevant_points(points: list[Point], wanted: BackupSelector) -> list[Point]
     return [each for each in points if each.volume in volumes]
 
 
-def _to_namesake(matching: Sequence[Point], every: Sequence[Point]) -> Namesake:
+def _to_namesake(matching: Sequence[Backup], every: Sequence[Backup]) -> Namesake:
     newest = matching[0]
     times = [newest.at, min(each.at for each in every)]
     bound = (each.at for each in matching if lineage.PVC_NAME_TAG in each.tags and each.claim == newest.last_claim)
@@ -255,15 +149,15 @@ def _to_namesake(matching: Sequence[Point], every: Sequence[Point]) -> Namesake:
     return replace(found, claim=newest.last_claim, bound_at=next(bound, None), owners=owners, states=states)
 
 
-def group_by_lineage(points: Iterable[Point]) -> Iterator[list[Namesake]]:
+def group_by_lineage(points: Iterable[Backup]) -> Iterator[list[Namesake]]:
     """Return the volumes of each lineage that has several, the oldest first."""
-    lineages: dict[str, list[list[Point]]] = {}
+    lineages: dict[str, list[list[Backup]]] = {}
     for own in group_by_volume(points).values():
         lineages.setdefault(own[0].origin, []).append(own)
     return (link_lineages(_to_namesake(own, own) for own in group) for group in lineages.values() if len(group) > 1)
 
 
-def diverged_volumes(points: Iterable[Point]) -> Iterator[list[Namesake]]:
+def diverged_volumes(points: Iterable[Backup]) -> Iterator[list[Namesake]]:
     """Yield the volumes of each lineage that have diverged from one in another place, whatever their names are."""
     for namesakes in group_by_lineage(points):
         heads = without_replaced(namesakes) if any(are_apart(namesakes[0], each) for each in namesakes) else []
@@ -271,7 +165,7 @@ def diverged_volumes(points: Iterable[Point]) -> Iterator[list[Namesake]]:
             yield rivals
 
 
-def divergence_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
+def divergence_warnings(points: Iterable[Backup]) -> dict[VolumeKey, RunWarning]:
     """Return a warning for each of the `diverged_volumes`."""
     found: dict[VolumeKey, RunWarning] = {}
     for rivals in diverged_volumes(points):
@@ -280,7 +174,7 @@ def divergence_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
     return found
 
 
-def _warn_if_diverged(namesake: Namesake, related: Iterable[Sequence[Point]]) -> list[RunWarning]:
+def _warn_if_diverged(namesake: Namesake, related: Iterable[Sequence[Backup]]) -> list[RunWarning]:
     """Return a warning about a diverged volume that the selector does not match, such as one with another name."""
     found = divergence_warnings(each for own in related for each in own).get((namesake.site, namesake.id))
     return [found] if found else []
@@ -301,8 +195,8 @@ def _with_successors(namesakes: Sequence[Namesake], named: Namesake, candidates:
 
 
 def _newer_matches(
-    points: Sequence[Point], chosen: Point, ours: set[VolumeKey], wanted: BackupSelector
-) -> Iterator[Point]:
+    points: Sequence[Backup], chosen: Backup, ours: set[VolumeKey], wanted: BackupSelector
+) -> Iterator[Backup]:
     """Yield the backups that are newer than `chosen` and match, or might."""
     pvc = wanted_pvc(wanted)
     newest = {volume: own[0] for volume, own in group_by_volume(points).items()}
@@ -320,12 +214,12 @@ def _newer_matches(
                 yield point
 
 
-def _is_ancestor(point: Point, chosen: Point) -> bool:
+def _is_ancestor(point: Backup, chosen: Backup) -> bool:
     old, new = _to_namesake([point], [point]), _to_namesake([chosen], [chosen])
     return are_related(new, old) and is_younger(new, old)
 
 
-def _skip_reason(point: Point, chosen: Point, wanted: BackupSelector) -> str:
+def _skip_reason(point: Backup, chosen: Backup, wanted: BackupSelector) -> str:
     if point.problem:
         return point.problem
     if not has_tags(point, wanted):
@@ -351,20 +245,20 @@ def warn_if_followed(
         )
 
 
-def _warn_if_superseded(namesake: Namesake, others: Iterable[Sequence[Point]]) -> Iterator[RunWarning]:
+def _warn_if_superseded(namesake: Namesake, others: Iterable[Sequence[Backup]]) -> Iterator[RunWarning]:
     """Yield a warning about the newest of `others` that may have replaced the volume under another name."""
     found = [own[0] for own in others if is_successor(_to_namesake(own, own), namesake)]
     if found:
         yield _superseded_warning(namesake, max(found, key=lambda each: each.rank))
 
 
-def _superseded_warning(namesake: Namesake, by: Point) -> RunWarning:
+def _superseded_warning(namesake: Namesake, by: Backup) -> RunWarning:
     return RunWarning(
         VOLUME_SUPERSEDED, f"volume {namesake.id} seems to have been replaced by a restored volume, which has {by}"
     )
 
 
-def superseded_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
+def superseded_warnings(points: Iterable[Backup]) -> dict[VolumeKey, RunWarning]:
     volumes = group_by_volume(points)
     groups: dict[object, list[Namesake]] = {}
     for own in volumes.values():
@@ -380,7 +274,7 @@ def superseded_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
     return found
 
 
-def skip_warnings(reasons: Iterable[tuple[Point, str]]) -> list[RunWarning]:
+def skip_warnings(reasons: Iterable[tuple[Backup, str]]) -> list[RunWarning]:
     ordered = sorted(reasons, key=lambda each: each[0].rank, reverse=True)
     return [RunWarning(NEWER_SKIPPED, f"the newer {point}, is skipped: {reason}") for point, reason in ordered]
 
@@ -394,7 +288,7 @@ def limit_warnings(warnings: Iterable[RunWarning]) -> tuple[RunWarning, ...]:
     return (*found[: MAX_WARNINGS - 1], RunWarning(NEWER_SKIPPED, more))
 
 
-def key_needed_error(locked: Point, older: str) -> InvalidSpec:
+def key_needed_error(locked: Backup, older: str) -> InvalidSpec:
     """Return the error for a newer backup that needs an encryption key. `older` says how to restore older data."""
     assert locked.unreadable is not None
     return InvalidSpec(

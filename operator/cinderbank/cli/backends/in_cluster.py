@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import timedelta
@@ -13,9 +13,8 @@ from functools import cached_property
 from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeBackup, raw_json, view_as
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
+from cinderbank.cli.backends.interface import Finish, ProjectVolumes, RunOrder
 from cinderbank.cli.backends.options import BackendOptions, FollowOptions
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import print_labeled, suggest
@@ -26,23 +25,16 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.client.advice import ObjectProblem, has_failed, has_succeeded, is_reserved, is_stalled
 from cinderbank.client.cancellation import CancelRefusal, cancel, cancel_refusal
-from cinderbank.client.catalog import from_cluster
-from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
+from cinderbank.client.catalog.operator_source import OperatorSource
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.dry_runs import RestoreCheck, check_with_operator
 from cinderbank.client.policy.specs import policies_by_volume
-from cinderbank.client.restore.dry_run import (
-    PlannedRestore,
-    plan_restores,
-    volumes_in_catalog,
-    with_excluded_warnings,
-    with_lost_warnings,
-)
-from cinderbank.client.restore.plan import COMMAND_ANNOTATION, RestorePlan, start_plan
+from cinderbank.client.restore.plan import COMMAND_ANNOTATION
+from cinderbank.client.restore.planner import start_restores
+from cinderbank.client.restore.volume_target import VolumePlan
 from cinderbank.client.run_specs import with_team_defaults
-from cinderbank.client.standby import only_other_site
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
-from cinderbank.facts import RunWarning, VolumeFacts
+from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
@@ -62,7 +54,6 @@ class OperatorBackend:
     def __init__(self, cluster: Cluster, arguments: BackendOptions) -> None:
         self.cluster, self._arguments = cluster, arguments
         self.namespace = cluster.namespace
-        self._is_without_bank = arguments.is_without_bank
 
     def for_bank(self, namespace: str, bank: str | None) -> OperatorBackend:
         return OperatorBackend(Cluster(self.cluster.api, namespace), replace(self._arguments, bank=bank))
@@ -75,18 +66,20 @@ class OperatorBackend:
         return self.cluster.bank(self._arguments.bank or self._arguments.cluster_bank_of_credentials)
 
     @cached_property
-    def _synced_bank(self) -> CatalogSyncResult:
-        """The BackupBank after a catalog sync, unless the command skips that."""
-        if self._arguments.syncs_catalog:
-            return sync_and_wait(self.cluster, self._bank)
-        return CatalogSyncResult(self._bank)
-
-    def _list_backups(self) -> list[BackupRow]:
-        read = from_cluster.list_up_to_standby if self._is_without_bank else from_cluster.list_in_cluster
-        return read(self.cluster, BackupBank(self._synced_bank.bank).metadata.name)
+    def source(self) -> OperatorSource:
+        return OperatorSource(
+            cluster=self.cluster,
+            read_bank=lambda: self._bank,
+            check=self.check,
+            wanted=self._arguments.wanted_backups,
+            syncs_catalog=self._arguments.syncs_catalog,
+            needs_only_newest=self._arguments.needs_only_newest,
+            is_without_bank=self._arguments.is_without_bank,
+            show_catalog=lambda bank: say(describe_catalog(bank)),
+        )
 
     def catalog_state(self) -> str:
-        return describe_catalog(self._synced_bank.bank)
+        return describe_catalog(self.source.synced.bank)
 
     @property
     def bank_name(self) -> str:
@@ -128,35 +121,8 @@ class OperatorBackend:
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         return policies_by_volume(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
 
-    def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        if self._is_without_bank:
-            points = self.history()
-            site = site or only_other_site(points, BackupBank(self._bank).spec.site)
-            if not (found := sorted({each.volume for each in points if each.key.site == site})):
-                raise InvalidSpec(f"no VolumeStandby has a volume of site {site}; see `cinderbank get standbys`")
-            return [*found]
-        say(self.catalog_state())
-        return volumes_in_catalog(self.cluster, self._synced_bank.bank, site)
-
-    def history(self) -> list[Point]:
-        return [each.point for each in self._list_backups()]
-
-    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
-        return [each for each in self.history() if each.key.volume_id in volume_ids]
-
-    def catalogue(self) -> BackupCandidates:
-        return BackupCandidates(self._list_backups(), self._backups_elsewhere(), may_lag=True)
-
-    def _backups_elsewhere(self) -> list[Point]:
-        selector = replace(self._arguments.wanted_backups, site=None)
-        return from_cluster.find_in_other_banks(self.cluster, self.bank_name, selector)
-
-    def gaps(self) -> list[RunWarning]:
-        bank, outdated = self._synced_bank
-        return [*from_cluster.catalog_warnings(bank, newest_only=self._arguments.needs_only_newest), *outdated]
-
-    def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
-        return plan_restores(self.cluster, {label: self._with_backup_project(spec) for label, spec in specs.items()})
+    def check(self, specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
+        return check_with_operator(self.cluster, {label: self._with_backup_project(it) for label, it in specs.items()})
 
     def _with_backup_project(self, spec: Raw) -> Raw:
         """Return the spec with the credentials of the VolumeBackup that it names, unless --credentials is given."""
@@ -165,24 +131,6 @@ class OperatorBackend:
             return spec
         credentials = dict(raw_json(VolumeBackup(backup).spec.cloud_credentials_ref))
         return with_team_defaults(spec | {"cloudCredentialsRef": credentials})
-
-    def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
-        return self.with_lost(plans)
-
-    def with_lost(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
-        """Add a warning for each newer VolumeBackup whose backup is not in this bank, or that an option excludes."""
-        if _has_selector(plans):
-            with suppress(Forbidden):  # a restore does not need permission to list backups
-                lost = [
-                    it.point for it in from_cluster.volume_backup_rows(self.cluster, self.bank_name) if it.point.fault
-                ]
-                lost += self._backups_elsewhere()
-                plans = [with_lost_warnings(it, lost) for it in plans]
-                if self._is_without_bank or self._arguments.wanted_backups.site:
-                    catalog = (it.point for it in from_cluster.list_in_cluster(self.cluster, self.bank_name))
-                    selector = replace(self._arguments.wanted_backups, site=None)
-                    plans = [*with_excluded_warnings(plans, catalog, selector)]
-        return plans
 
     def require_writable(self, spec: Raw) -> None:
         self.cluster.require_writable([spec])
@@ -205,8 +153,8 @@ class OperatorBackend:
     def has_interrupted_runs(self) -> bool:
         return False
 
-    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
-        return _create_all(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
+    def restore(self, plan: VolumePlan, finish: Finish | None) -> int:
+        return _create_all(self.cluster, start_restores(self.cluster, plan.objects.values()), self._arguments, finish)
 
     def restores(self) -> list[Raw]:
         def is_into_this_cloud(raw: Raw) -> bool:
@@ -261,10 +209,6 @@ def require_own_cloud(credentials: Raw) -> None:
             " bank with your own credentials (docs/teams.md)",
             reason="NotAllowedForTeams",
         )
-
-
-def _has_selector(plans: Iterable[PlannedRestore]) -> bool:
-    return any(each and each.selector for each in (it.restore.spec.source.bank for it in plans))
 
 
 def find_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:

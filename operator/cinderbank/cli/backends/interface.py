@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from datetime import timedelta
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.advice import ObjectProblem
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.backend import PlanningBackend
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.volume_target import VolumePlan
 from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
@@ -23,21 +20,6 @@ class RunOrder(NamedTuple):
     asked: Raw
     """The spec that the user requested. It may have a selector where `body` names the backup by its ID."""
     body: Raw
-
-
-class BackupCandidates(NamedTuple):
-    """The backups from which the set of a server is chosen."""
-
-    listed: Sequence[BackupRow]
-    elsewhere: Sequence[Point] = ()
-    """Backups that cannot be restored from this bank, but explain why a set is not the newest."""
-    may_lag: bool = False
-    """True if the bank may have newer backups."""
-
-    @property
-    def points(self) -> list[Point]:
-        found = {each.key: each for each in self.elsewhere} | {row.point.key: row.point for row in self.listed}
-        return list(found.values())
 
 
 class ProjectVolumes(NamedTuple):
@@ -64,11 +46,6 @@ class Backend(PlanningBackend, Protocol):
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         """Return the names of the policies that select each volume, by volume ID."""
 
-    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
-        """Return at least the backups of these volumes up to this age. `history` may be only a sample."""
-
-    def catalogue(self) -> BackupCandidates: ...
-
     def require_writable(self, spec: Raw) -> None:
         """Raise InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
 
@@ -84,7 +61,7 @@ class Backend(PlanningBackend, Protocol):
     def has_interrupted_runs(self) -> bool:
         """Return True if an earlier command has left work that only another command can finish."""
 
-    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
+    def restore(self, plan: VolumePlan, finish: Finish | None) -> int:
         """Start the restores of a plan in the same way as `start`."""
 
     def restores(self) -> list[Raw]:

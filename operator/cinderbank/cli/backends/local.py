@@ -14,20 +14,19 @@ import shlex
 import signal
 import sys
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.bank.verify.store_check import validate
-from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
+from cinderbank.cli.backends.interface import Finish, ProjectVolumes, RunOrder
 from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.bank_config.file import BankFile, open_bank_in
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, parse_path_or_url
@@ -39,15 +38,14 @@ from cinderbank.cli.output.formats import say
 from cinderbank.cli.patience import current_patience
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
-from cinderbank.client.catalog import from_bank
+from cinderbank.client.catalog.bank_source import BankSource
 from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import new_object, title
+from cinderbank.client.dry_runs import RestoreCheck, read_check
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
-from cinderbank.client.restore.dry_run import PlannedRestore
-from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.client.restore.servers import MAX_SERVER_MANIFESTS
+from cinderbank.client.restore.volume_target import VolumePlan
 from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import RunWarning, VolumeFacts
+from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.leftovers import delete_leftovers
@@ -87,7 +85,7 @@ class LocalBackend:
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier_runs: list[FileRecords] | None = None
-        self._gaps: list[RunWarning] = []
+        self.source = BankSource(lambda: self._bank, arguments.wanted_backups)
         self._ceph = ceph_files(arguments)
         if self._ceph:
             _ = self._ceph.access  # otherwise a mistyped path would only lead to another transport
@@ -174,28 +172,13 @@ class LocalBackend:
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
         return {}
 
-    def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        return from_bank.volumes_in_bank(self._bank, site)
-
-    def history(self) -> list[Point]:
-        return from_bank.history_in_bank(self._bank, self._arguments.wanted_backups.as_of)
-
-    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
-        return from_bank.recent_in_bank(self._bank, volume_ids, max_age)
-
-    def catalogue(self) -> BackupCandidates:
-        rows, self._gaps = from_bank.sample_bank(self._bank, MAX_SERVER_MANIFESTS, self._arguments.wanted_backups.as_of)
-        return BackupCandidates(rows)
-
     def suggest(self, *words: str) -> str:
         return suggest(self._arguments, *words)
 
-    def gaps(self) -> list[RunWarning]:
-        return self._gaps
-
-    def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
+    def check(self, specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
         site, _ = self._open()
-        plans, remaining = list[PlannedRestore](), iter(specs.items())
+        checks: dict[str, RestoreCheck] = {}
+        remaining = iter(specs.items())
         while batch := dict(islice(remaining, MAX_PARALLEL_PLANS)):
             with TemporaryDirectory(dir=site.temporary_folder) as path, closing(RunFolder(Path(path))) as folder:
                 runs = folder.begin(
@@ -204,12 +187,8 @@ class LocalBackend:
                 self._use_ceph(runs)
                 for _pause in reconcile_runs(site, runs, len(runs)):
                     pass
-                plans += (PlannedRestore(label, run.raw) for label, run in zip(batch, runs, strict=True))
-        return plans
-
-    def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
-        """Return the plans unchanged, because without a cluster only the bank records backups."""
-        return plans
+                checks |= {label: read_check(run.raw) for label, run in zip(batch, runs, strict=True)}
+        return checks
 
     def require_writable(self, spec: Raw) -> None:
         if self._file.read_only or self._file.at:
@@ -272,8 +251,8 @@ class LocalBackend:
             return bool(self._open()[1].idle())
         return False
 
-    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
-        bodies = {**plan.existing, **plan.objects}
+    def restore(self, plan: VolumePlan, finish: Finish | None) -> int:
+        bodies = {**plan.begun, **plan.objects}
         return self.start([RunOrder(plan.requested[label], body) for label, body in bodies.items()], finish)
 
     def restores(self) -> list[Raw]:

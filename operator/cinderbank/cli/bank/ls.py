@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import partial
 from itertools import chain, islice
 
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.listing import CatalogEntry
@@ -22,7 +23,7 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
-from cinderbank.client.catalog.from_bank import read_row
+from cinderbank.client.catalog.from_bank import read_backup
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
 from cinderbank.facts import PointKey
 from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG
@@ -87,9 +88,9 @@ def ls(arguments: ListOptions) -> int:
 
 def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
     def table_row(entry: CatalogEntry) -> formats.Row:
-        listed = None if entry.problem else read_row(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
-        point = listed.point if listed and not listed.point.unreadable else None
-        server = listed.server if listed else None
+        listed = None if entry.problem else read_backup(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
+        point = listed if listed and not listed.unreadable else None
+        server = ServerDescription.from_text(listed.server) if listed else None
         tags = point.tags if point else {}
         return {
             "backupID": entry.backup_id,

@@ -10,6 +10,8 @@ from zoneinfo import ZoneInfo
 from cinderbank.api.volume_backup_policy import RetentionSpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.runs import read_server
 from cinderbank.bank.data.reader import find_chunks
 from cinderbank.bank.metadata import state
 from cinderbank.bank.verify.store_check import require_consistent_store
@@ -31,7 +33,6 @@ from cinderbank.cli.option_types import ConfirmOptions, Pairs
 from cinderbank.cli.output import formats
 from cinderbank.cli.retention_options import RETENTION_OPTIONS, RetentionOptions, retention_of, time_zone_of
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import prune_refusals
 from cinderbank.client.pruning import default_delete_limit, is_operator_backup, retention_verdicts
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -114,7 +115,7 @@ def prune(arguments: PruneOptions) -> int:
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
-    unusable = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
+    unusable = [backups[each.child.name] for each in verdicts if each.child.state is ChildState.LOST]
     for point in unusable[:10]:
         formats.say(f"{point}: {point.problem}")
     if unusable:
@@ -130,7 +131,7 @@ def _parse_retention(arguments: PruneOptions) -> retention.RetentionRules:
     return RetentionSpec.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
-def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, BackupRow]:
+def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, Backup]:
     """Return the selected backups that this user may prune, by backup ID. Print why the others are skipped."""
     keys = [PointKey(*each) for each in listing.list_backup_keys(bank.store, listing.BackupFilter(bank.site))]
     if not keys and (others := [each for each in state.list_sites(bank.store) if each != bank.site]):
@@ -138,19 +139,19 @@ def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, Bac
             f"site {bank.site} has no backups; each site prunes only its own. Sites with backups: {', '.join(others)}"
         )
     objects, tags = volume_backups_by_id(arguments.bank), dict(arguments.tag).items()
-    everything = from_bank.read_rows(bank, keys)
+    everything = from_bank.read_backups(bank, keys)
     if importer := arguments.imported_by:
-        everything = [it for it in everything if it.point.unreadable or it.point.tags.get(IMPORTER_TAG) == importer]
+        everything = [it for it in everything if it.unreadable or it.tags.get(IMPORTER_TAG) == importer]
         if not everything:
             raise InvalidSpec(f"--imported-by {importer}: site {bank.site} has no import of this owner")
     refused = prune_refusals(everything, identify_pruner(bank, everything, arguments))
     refused |= dict.fromkeys(objects, "of an operator are left to its retention, because they have VolumeBackups")
-    matching = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
-    own = [each for each in matching if each.point.key.backup_id not in refused]
-    skipped = [each.point.key.backup_id for each in matching if each.point.key.backup_id in refused]
+    matching = [each for each in everything if each.unreadable or tags <= each.tags.items()]
+    own = [each for each in matching if each.key.backup_id not in refused]
+    skipped = [each.key.backup_id for each in matching if each.key.backup_id in refused]
     for reason, count in Counter(refused[each] for each in skipped).items():
         formats.say(f"{count} backups {reason}")
-    if not own and any(not is_operator_backup(each) and each.point.key.backup_id not in objects for each in matching):
+    if not own and any(not is_operator_backup(each) and each.key.backup_id not in objects for each in matching):
         raise Forbidden(
             f"no backup of site {bank.site} is known to belong to this project or host, so nothing was deleted."
             " Check the cloud credentials, and give each project a site of its own in the bank configuration file",
@@ -158,17 +159,17 @@ def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, Bac
         )
     if arguments.volume is not None:
         wanted = set(resolve_volume_ids(bank, arguments.volume, bank.site))
-        servers = (each.server for each in own if each.server and each.point.key.volume_id in wanted)
-        if any(it.volume_id not in wanted and not it.excluded for server in servers for it in server.volumes):
+        servers = (read_server(each.server) for each in own if each.key.volume_id in wanted)
+        if any(server and not wanted.issuperset(server.volumes) for server in servers):
             raise InvalidSpec(
                 f"--volume {arguments.volume!r} was backed up with its server; prune all volumes together"
             )
-        own = [each for each in own if each.point.key.volume_id in wanted]
-    return {each.point.key.backup_id: each for each in own}
+        own = [each for each in own if each.key.volume_id in wanted]
+    return {each.key.backup_id: each for each in own}
 
 
 def _plan_retention(
-    bank: StoredBank, backups: dict[str, BackupRow], rules: retention.RetentionRules, zone: ZoneInfo
+    bank: StoredBank, backups: dict[str, Backup], rules: retention.RetentionRules, zone: ZoneInfo
 ) -> Sequence[RetentionVerdict]:
     """Decide which backups to keep. For each volume that would lose a backup, check that the chunks of its newest good
     backup exist. If that is not confirmed, record the fault in `backups` and decide again."""
@@ -188,7 +189,7 @@ def _plan_retention(
             if not chunks.is_whole:
                 timed_out = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
                 fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
-                backups[backup_id] = row._replace(point=replace(row.point, fault=fault))
+                backups[backup_id] = replace(row, fault=fault)
         checked |= unchecked
         verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now(), may_be_stale=may_be_stale)
 
@@ -201,7 +202,7 @@ def _find_chunks(bank: StoredBank, backup_id: BackupId) -> ChunkPresence:
     return bank.find_chunks(bank.site, backup_id)
 
 
-def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: PruneOptions) -> None:
+def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, Backup], arguments: PruneOptions) -> None:
     rows = [
         {
             "backupID": each.child.name,
@@ -209,7 +210,7 @@ def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow],
             "volumeID": each.child.volume_id,
             "kept": each.kept,
             "why": [str(reason) for reason in each.why],
-            "name": backups[each.child.name].point.name,
+            "name": backups[each.child.name].name,
         }
         for each in sorted(verdicts, key=lambda it: (it.child.volume_id, it.child.point_at))
     ]

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
 from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces
 from cinderbank.cli.bank_config.location import BankOptions, ClusterBank
 from cinderbank.cli.option_types import CloudOptions
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import PruneContext, projects_of, recent_without_owner
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.lineage import creator_from_tags
@@ -24,12 +24,12 @@ class PrunerOptions(BankOptions, CloudOptions):
     imported_by: str | None
 
 
-def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: PrunerOptions) -> PruneContext:
+def identify_pruner(bank: StoredBank, backups: Sequence[Backup], arguments: PrunerOptions) -> PruneContext:
     """Determine who prunes, logging in to the cloud only if necessary. Raises store, cluster and cloud errors."""
     markers, now, writer, namespaces = store_check.list_writers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
         writer, namespaces = writer_and_namespaces(
-            arguments.bank, {creator_from_tags(each.point.tags).namespace for each in backups} - {""}
+            arguments.bank, {creator_from_tags(each.tags).namespace for each in backups} - {""}
         )
     pruner = PruneContext(
         now,

@@ -6,6 +6,7 @@ import time
 from contextlib import closing
 from dataclasses import dataclass, replace
 
+from cinderbank.api.view import ClusterBackupBank
 from cinderbank.bank.bank import StoredBank
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.select import request_of
@@ -21,10 +22,9 @@ from cinderbank.cli.restore.reserve import Recovery
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import recovery_order
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, wait_until_accepted
-from cinderbank.client.pvc.plan_cluster_restore import ClusterRestorePlanner
-from cinderbank.client.pvc.plan_reservations import with_readiness_problems
+from cinderbank.client.pvc.cluster_recovery import ClusterRecovery
 from cinderbank.client.pvc.preflight import read_preflight
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.pvc.recovery_plan import RecoveryPlan, with_readiness_problems
 from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import format_count
 from cinderbank.stores.opening import Store
@@ -53,15 +53,25 @@ def restore_cluster(cluster: Cluster, name: str, arguments: RestoreOptions) -> i
     if arguments.yes and not arguments.dry_run:
         # Missing chunks are only a warning for the user's decision. Listing all of them would delay the first restore.
         preflight = replace(preflight, checks_chunks=False)
-    planner = ClusterRestorePlanner(OperatorBackend(cluster, arguments), name, request, preflight)
     # No namespace has this UID as its name, so the configuration comes only from the ClusterBackupBank.
     with open_store(ClusterBank(name, parent.metadata.uid, arguments.context, arguments.kubeconfig)) as (file, _):
-        plan = planner.preview(_Bucket(file), arguments.exclude_namespace)
+        planner = ClusterRecovery(OperatorBackend(cluster, arguments), _Bucket(file), name, request, preflight)
+        return _preview_and_run(cluster, planner, parent, request, arguments)
+
+
+def _preview_and_run(
+    cluster: Cluster,
+    planner: ClusterRecovery,
+    parent: ClusterBackupBank,
+    request: AllPvcsRequest,
+    arguments: RestoreOptions,
+) -> int:
+    plan = planner.preview(arguments.exclude_namespace)
     new = planner.new_namespaces()
     shown = _with_preview_columns(with_readiness_problems(plan, request))
     lines = [("Namespaces to create:", ", ".join(new)), *(("Note:", text) for text in planner.notes())]
     duration = duration_with_cluster_bank(plan, parent)
-    fields = {"clusterBank": name, "newNamespaces": new, **duration.fields}
+    fields = {"clusterBank": parent.metadata.name, "newNamespaces": new, **duration.fields}
     print_plan(shown, arguments, fields, [*lines, *duration.lines])
     if arguments.dry_run:
         return FAILED if shown.problems else OK
@@ -81,7 +91,7 @@ def restore_cluster(cluster: Cluster, name: str, arguments: RestoreOptions) -> i
         return recovery.finish(has_timed_out=planner.has_timed_out)
 
 
-def _check_and_start(planner: ClusterRestorePlanner, recovery: Recovery, deadline: float | None) -> None:
+def _check_and_start(planner: ClusterRecovery, recovery: Recovery, deadline: float | None) -> None:
     """Start the first wave of each namespace as soon as the operator has checked that namespace."""
     first_wave = None
     with closing(planner.check(deadline)) as checks:
@@ -96,7 +106,7 @@ def _check_and_start(planner: ClusterRestorePlanner, recovery: Recovery, deadlin
                 recovery.pause()
 
 
-def _with_preview_columns(plan: RestorePlan) -> RestorePlan:
+def _with_preview_columns(plan: RecoveryPlan) -> RecoveryPlan:
     rows = []
     for row in plan.rows:
         with_age = {**row, "age": format_age(row["snapshotAt"])}

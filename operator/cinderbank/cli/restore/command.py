@@ -21,12 +21,12 @@ from cinderbank.cli.restore.shared_options import BACKUP_OPTIONS, MAPPING_OPTION
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.all_namespaces import default_cluster_bank
-from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.client.restore.plan_volumes import plan_all, plan_named
+from cinderbank.client.restore.planner import make_plan
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
-from cinderbank.client.restore.server_selection import has_wildcard, patterns_among
-from cinderbank.client.restore.servers import members_of
+from cinderbank.client.restore.volume_target import VolumeTarget
 from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
+from cinderbank.client.server.named_target import target_of_sets
+from cinderbank.client.server.selection import has_wildcard, patterns_among
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE
@@ -161,8 +161,8 @@ def _restore_volumes(arguments: RestoreOptions) -> int:
         if isinstance(request, ServerRequest):
             return _restore_servers(backend, request, arguments)
         if isinstance(request, AllVolumesRequest):
-            return _run_plan(backend, plan_all(backend, request, _warn), arguments)
-        return _run_plan(backend, plan_named(backend, request), arguments)
+            return _plan_and_run(backend, VolumeTarget.of_site(backend, request, _warn), arguments)
+        return _plan_and_run(backend, VolumeTarget.of_names(backend, request), arguments)
 
 
 def _warn(warnings: Iterable[RunWarning]) -> None:
@@ -174,28 +174,30 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: Restor
     from cinderbank.cli.restore.project import restore_project
     from cinderbank.cli.servers import ServerRestore
 
-    catalog = backend.catalogue()
-    gaps = backend.gaps()
-    patterns = patterns_among(request.server, catalog.listed)
+    backups = backend.source.all_backups()
+    patterns = patterns_among(request.server, backups)
     for name in request.server:
         if has_wildcard(name) and name not in patterns:
             say(f"Warning: a server is named {name!r}, so that is not used as a pattern.")
     try:
         if patterns or request.all_volumes:
-            return restore_project(backend, request, catalog, arguments)
-        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, catalog.points)
+            return restore_project(backend, request, arguments)
+        servers = ServerRestore(request, backups, backend.cloud)
     except CinderbankError:
-        _warn(gaps)
+        _warn(backend.source.gaps())
         raise
-    return _run_plan(backend, servers.plan(backend, gaps, may_lag=catalog.may_lag), arguments, servers.finish)
+    return _plan_and_run(backend, target_of_sets(backend, request, servers.sets), arguments, servers.finish)
 
 
-def _run_plan(backend: Backend, plan: RestorePlan, arguments: RestoreOptions, finish: Finish | None = None) -> int:
+def _plan_and_run(
+    backend: Backend, target: VolumeTarget, arguments: RestoreOptions, finish: Finish | None = None
+) -> int:
     """Confirm and start the plan, and return the exit code. Interrupted restores resume even if the user declines."""
+    plan = make_plan(backend, target)
     code = FAILED if plan.problems else OK
-    if plan.dry_runs and (stop_code := review_plan(plan, arguments)) is not None:
+    if plan.restores and (stop_code := review_plan(plan, arguments)) is not None:
         plan, code = dataclasses.replace(plan, objects={}), stop_code
-    if not (plan.objects or plan.existing):
+    if not (plan.objects or plan.begun):
         return code
     # If only a part of a set continues, there is no server to create.
     code = backend.restore(plan, finish if code == OK else None) or code

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 
+from cinderbank.bank.catalog.run_choice import NO_COMMON_RUN
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.cluster import print_labeled, print_problems
@@ -14,7 +15,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.option_types import ConfirmOptions
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.output.streams import flush_error
-from cinderbank.client.restore.choice import NO_COMMON_RUN
+from cinderbank.client.pvc.rollback_target import RollbackPlan
 from cinderbank.client.restore.plan import PlanTable, RestorePlan
 from cinderbank.client.times import format_local_and_utc
 from cinderbank.errors import format_count
@@ -34,10 +35,11 @@ def review_plan(
     show_restore_plan(plan, arguments, fields, lines)
     if arguments.dry_run:
         return FAILED if plan.problems else OK
+    pods = plan.pods if isinstance(plan, RollbackPlan) else None
     standbys = sum(bool(row.get("standby")) for row in plan.rows)
-    if not asks or (plan.objects and confirm_restores(len(plan.objects), arguments, plan.pods, standbys=standbys)):
+    if not asks or (plan.objects and confirm_restores(len(plan.objects), arguments, pods, standbys=standbys)):
         return None
-    say("Nothing was restored." if plan.pods is None else "Nothing was changed.")
+    say("Nothing was restored." if pods is None else "Nothing was changed.")
     return FAILED
 
 
@@ -49,10 +51,10 @@ def show_restore_plan(
         lines.append(
             ("Note:", "a delta restore downloads only what differs, so the size to transfer is an upper limit")
         )
-    if plan.pods is not None and plan.objects:
-        lines.insert(0, ("Pods that restart:", ", ".join(plan.pods) or "none"))
-    if plan.pods is not None:
+    if isinstance(plan, RollbackPlan):
         fields = {**(fields or {}), "pods": plan.pods}
+        if plan.objects:
+            lines.insert(0, ("Pods that restart:", ", ".join(plan.pods) or "none"))
     print_plan(plan, arguments, fields, [*lines, *more_lines])
 
 

@@ -16,32 +16,34 @@ from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.restore.confirm import print_plan, print_reminders, review_plan
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.pvc.rollback_target import EarlierRollback, RollbackPlan, RollbackState
 from cinderbank.client.pvc.rollbacks import REPORTED_ANNOTATION, PvcRestore, RollbackRestores
-from cinderbank.client.restore.plan import EarlierRollback, PlanTable, RestorePlan, start_plan
+from cinderbank.client.restore.plan import PlanTable
+from cinderbank.client.restore.planner import start_restores
 from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
 _RESUME_TEXTS = {
-    EarlierRollback.RUNNING: "has already started this rollback, and it is in progress",
-    EarlierRollback.COMPLETED: "started this rollback, and the operator has completed it, so it is not repeated",
+    RollbackState.RUNNING: "has already started this rollback, and it is in progress",
+    RollbackState.COMPLETED: "started this rollback, and the operator has completed it, so it is not repeated",
 }
 
 
-def run_plan(cluster: Cluster, arguments: BackendOptions, planner: Callable[[], RestorePlan]) -> int:
+def run_plan(cluster: Cluster, arguments: BackendOptions, planner: Callable[[], RollbackPlan | EarlierRollback]) -> int:
     """Run the rollback or undo that `planner` plans, or continue an earlier one. Return the exit code."""
-    while (plan := planner()).earlier:
-        earlier = RollbackRestores([*map(PvcRestore, plan.existing.values())])
-        if plan.earlier is EarlierRollback.UNDONE:
+    while isinstance(plan := planner(), EarlierRollback):
+        earlier = plan.restores
+        if plan.state is RollbackState.UNDONE:
             _print_already_undone(arguments, earlier.members)
             return OK
-        if plan.earlier in _RESUME_TEXTS:
-            return _resume(cluster, arguments, earlier, _RESUME_TEXTS[plan.earlier])
+        if plan.state in _RESUME_TEXTS:
+            return _resume(cluster, arguments, earlier, _RESUME_TEXTS[plan.state])
         if not _cancel_set(cluster, arguments, earlier):
             return TRY_AGAIN
     if review_plan(plan, arguments) is not None:
         return OK if arguments.dry_run and plan.objects else FAILED
     try:
-        created = list(start_plan(cluster, plan))
+        created = list(start_restores(cluster, plan.objects.values()))
     except BaseException:
         say("No volume is replaced until all VolumeRestores of the set exist. Run the same command to continue.")
         raise

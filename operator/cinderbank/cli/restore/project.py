@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import replace
-from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.cli.backends.interface import Backend, BackupCandidates
+from cinderbank.bank.catalog.runs import read_server
+from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import Row, print_table, say
 from cinderbank.cli.progress import report_results
@@ -26,8 +26,11 @@ from cinderbank.cli.servers import (
 from cinderbank.client.advice import explain_reason, is_ready, is_stalled
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
-from cinderbank.client.restore.plan_project import ProjectPlan, ProjectPlanner, command_digest
-from cinderbank.client.restore.project_state import (
+from cinderbank.client.restore.planner import make_plan
+from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.server.build import ServerBuilder
+from cinderbank.client.server.plan import ServerPlan, plan_server, unused_map_warnings
+from cinderbank.client.server.project_state import (
     SERVER_NOT_RESTORED,
     ProjectState,
     ServerAction,
@@ -35,11 +38,8 @@ from cinderbank.client.restore.project_state import (
     backup_id_of,
     has_outcome,
 )
-from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import ServerPlan, plan_server, unused_map_warnings
-from cinderbank.client.restore.server_selection import ServerCatalog
-from cinderbank.client.restore.servers import ServerSet
+from cinderbank.client.server.project_target import ProjectPlan, ProjectTarget, command_digest
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import format_count
 from cinderbank.kube.objects import Raw
 from cinderbank.openstack.cinder import OpenStackCinder
@@ -49,22 +49,18 @@ from cinderbank.openstack.session import Connection, describe_connection
 _SERVER_COLUMNS = "server originalID snapshotAt action message"
 
 
-def restore_project(
-    backend: Backend, request: ServerRequest, candidates: BackupCandidates, arguments: RestoreOptions
-) -> int:
+def restore_project(backend: Backend, request: ServerRequest, arguments: RestoreOptions) -> int:
     """Return the exit code, which is 0 only if everything that the request means is in the project."""
     options = server_options(request)
     server_plans: dict[str, ServerPlan] = {}
     with open_connection(backend.cloud()) as connection:
-        state = _read_state(backend, connection, request, {row.server.id for row in candidates.listed if row.server})
+        state = _read_state(backend, connection, request)
         builder = ServerBuilder(connection)
 
         def creation_problems(server_set: ServerSet) -> Sequence[str]:
             return server_plans.setdefault(server_set.server.id, builder.plan(server_set, options)).problems
 
-        points = candidates.points
-        catalog = ServerCatalog(request, candidates.listed, points, datetime.now(UTC))
-        plan = ProjectPlanner(backend, request, catalog, points, candidates.may_lag, state, creation_problems).plan()
+        plan = make_plan(backend, ProjectTarget(backend, request, state, creation_problems))
         warnings = [*plan.table.warnings, *unused_map_warnings([each.server_set for each in plan.servers], options)]
         plan = replace(plan, table=replace(plan.table, warnings=warnings, clouds=[describe_connection(connection)]))
     for step in plan.servers:
@@ -79,9 +75,9 @@ def restore_project(
     return _run(backend, plan, state, request, arguments.output)
 
 
-def _read_state(
-    backend: Backend, connection: Connection, request: ServerRequest, original_ids: Collection[str]
-) -> ProjectState:
+def _read_state(backend: Backend, connection: Connection, request: ServerRequest) -> ProjectState:
+    recorded = (read_server(each.server) for each in backend.source.all_backups())
+    original_ids = {each.id for each in recorded if each}
     runs = backend.restores()
     listed = OpenStackNova(connection).list_servers(original_ids)
     servers = [each for each in listed.servers if each.status not in ("DELETED", "SOFT_DELETED")]

@@ -11,7 +11,8 @@ from cinderbank.client.advice import has_failed, has_succeeded
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
 from cinderbank.client.pvc.recovery_estimate import RecoveryLimits, estimate_recovery
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.pvc.recovery_plan import RecoveryPlan
+from cinderbank.client.restore.plan import possible_checks
 from cinderbank.errors import CinderbankError, format_count
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 
@@ -24,7 +25,7 @@ class PlanDuration:
     lines: list[tuple[str, str]] = field(default_factory=list)
 
 
-def duration_with_cluster_bank(plan: RestorePlan, parent: ClusterBackupBank) -> PlanDuration:
+def duration_with_cluster_bank(plan: RecoveryPlan, parent: ClusterBackupBank) -> PlanDuration:
     if not plan.rows:
         return PlanDuration()
     banks = dict.fromkeys(plan.namespaces, parent.spec.bank.limits)
@@ -35,11 +36,13 @@ def duration_with_cluster_bank(plan: RestorePlan, parent: ClusterBackupBank) -> 
     return _describe(plan, limits)
 
 
-def duration_with_own_banks(plan: RestorePlan, cluster: Cluster) -> PlanDuration:
+def duration_with_own_banks(plan: RecoveryPlan, cluster: Cluster) -> PlanDuration:
     """No status has the operator's settings in this case, so they are read from its Deployment."""
     if not plan.rows:
         return PlanDuration()
-    used = {(each.restore.metadata.namespace, each.resolved.bank_name) for each in plan.dry_runs}
+    used: set[tuple[str, str]] = set()
+    for namespace, part in plan.namespaces.items():
+        used.update((namespace, each.bank_name) for each in possible_checks(part.restores))
     banks = {}
     operators: list[Raw] = []
     with suppress(CinderbankError):  # an estimate never prevents a recovery, and what is unknown has its default
@@ -59,7 +62,7 @@ def _whole_number(operators: list[Raw], setting: str) -> int | None:
     return int(digits) if digits.isdecimal() else None
 
 
-def _describe(plan: RestorePlan, limits: RecoveryLimits) -> PlanDuration:
+def _describe(plan: RecoveryPlan, limits: RecoveryLimits) -> PlanDuration:
     data_bytes = defaultdict(list)
     for row in plan.rows:
         data_bytes[row["namespace"]].append(row["transferBytes"])
@@ -72,10 +75,10 @@ def _describe(plan: RestorePlan, limits: RecoveryLimits) -> PlanDuration:
     return PlanDuration({"estimate": as_json}, [("Duration:", text)])
 
 
-def _count_unfinished(plan: RestorePlan) -> int:
+def _count_unfinished(plan: RecoveryPlan) -> int:
     count = 0
     for part in plan.namespaces.values():
-        for raw in part.existing.values():
+        for raw in part.running.values():
             if not has_succeeded(raw) and not has_failed(raw):
                 count += 1
     return count

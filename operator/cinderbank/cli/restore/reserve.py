@@ -24,10 +24,11 @@ from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc import recovery_order, stalled_restores
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
-from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
+from cinderbank.client.pvc.recovery import plan_recovery
+from cinderbank.client.pvc.recovery_plan import NamespacePlan, RecoveryPlan, assess_readiness, with_readiness_problems
 from cinderbank.client.pvc.recovery_restores import RecoveryRestores
 from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED, lost_reservations
-from cinderbank.client.restore.plan import RestorePlan, start_plan
+from cinderbank.client.restore.planner import start_restores
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
 from cinderbank.client.times import format_local_and_utc
@@ -41,7 +42,7 @@ _RECHECK_SECONDS = 10.0
 
 def reserve(backend: OperatorBackend, arguments: RestoreOptions) -> int:
     request = request_of(ReserveRequest if arguments.pvc else AllPvcsRequest, arguments)
-    plan = plan_reservations(backend, request)
+    plan = plan_recovery(backend, request)
     shown = with_readiness_problems(plan, request)
     duration = duration_with_own_banks(plan, backend.cluster) if arguments.all_namespaces else PlanDuration()
     code = review_plan(shown, arguments, asks=bool(plan.rows), fields=duration.fields, lines=duration.lines)
@@ -54,7 +55,9 @@ def reserve(backend: OperatorBackend, arguments: RestoreOptions) -> int:
 class Recovery:
     """The restores of one command. Use it in a `with` block. A label is NAMESPACE/PVC."""
 
-    def __init__(self, cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: RestoreOptions) -> None:
+    def __init__(
+        self, cluster: Cluster, plan: RecoveryPlan, request: ReserveRequest, arguments: RestoreOptions
+    ) -> None:
         self._cluster = cluster
         self._api = cluster.api
         self._plan = plan
@@ -87,7 +90,7 @@ class Recovery:
                 " same command again."
             )
 
-    def replace_plan(self, checked: RestorePlan) -> None:
+    def replace_plan(self, checked: RecoveryPlan) -> None:
         """Continue with the plan that the operator has checked, instead of its preview."""
         self._progress.clear()
         dropped = self._plan.objects.keys() - checked.objects.keys()
@@ -96,13 +99,13 @@ class Recovery:
         self._progress.expect(_transfer_bytes(checked))
         self._plan = checked
 
-    def start(self, plan: RestorePlan, labels: Set[str]) -> None:
+    def start(self, plan: RecoveryPlan, labels: Set[str]) -> None:
         """Create those restores of a checked plan that have these labels."""
         self._progress.expect(_transfer_bytes(plan))
         for namespace, part in plan.namespaces.items():
             objects = {label: body for label, body in part.objects.items() if label in labels}
             self._attempted.update(objects)
-            created = start_plan(Cluster(self._api, namespace), replace(part, objects=objects))
+            created = start_restores(Cluster(self._api, namespace), objects.values())
             try:
                 for label, raw in zip(objects, created, strict=True):
                     self._follow(label, raw)
@@ -220,8 +223,8 @@ class Recovery:
     def _retired(self) -> set[str]:
         return recovery_order.retired_labels(self._plan)
 
-    def _of_part(self, part: RestorePlan) -> dict[str, Raw]:
-        return {label: self._restores[label] for label in (*part.existing, *part.objects) if label in self._restores}
+    def _of_part(self, part: NamespacePlan) -> dict[str, Raw]:
+        return {label: self._restores[label] for label in (*part.running, *part.objects) if label in self._restores}
 
     def _not_started(self) -> set[str]:
         return self._plan.objects.keys() - self._restores.keys()
@@ -236,7 +239,7 @@ class Recovery:
     def _report(self, *, is_settled: bool) -> int:
         request = self._request
         plan = self._plan
-        parts = {name: replace(part, existing=self._of_part(part)) for name, part in plan.namespaces.items()}
+        parts = {name: replace(part, running=self._of_part(part)) for name, part in plan.namespaces.items()}
         readiness = assess_readiness(parts, request)
         self._print_restores(parts.values())
         if not is_settled:
@@ -265,11 +268,11 @@ class Recovery:
         say(f"Every volume is reserved for its PVC, or bound to it. {readiness.verdict()}{scope}")
         return FAILED if readiness.problems else OK
 
-    def _print_restores(self, parts: Iterable[RestorePlan]) -> None:
+    def _print_restores(self, parts: Iterable[NamespacePlan]) -> None:
         restores: list[Raw] = []
         left_out: list[str] = []
         for part in parts:
-            restores += part.existing.values()
+            restores += part.running.values()
             left_out += part.left_out
         if self._waits or any(map(is_stalled, restores)):
             report_results(restores, self._arguments.output)
@@ -321,17 +324,17 @@ class Recovery:
         )
 
 
-def _existing(plan: RestorePlan) -> dict[str, Raw]:
+def _existing(plan: RecoveryPlan) -> dict[str, Raw]:
     restores: dict[str, Raw] = {}
     for part in plan.namespaces.values():
-        restores.update(part.existing)
+        restores.update(part.running)
     return restores
 
 
-def _refused_pvcs(plan: RestorePlan) -> set[str]:
+def _refused_pvcs(plan: RecoveryPlan) -> set[str]:
     """The other problems of a plan are about a whole namespace or a volume, whose PVCs are not known."""
     return {label for label in plan.problems if "/" in label}
 
 
-def _transfer_bytes(plan: RestorePlan) -> dict[str, int]:
+def _transfer_bytes(plan: RecoveryPlan) -> dict[str, int]:
     return {f"{row['namespace']}/{row['claim']}": row["transferBytes"] for row in plan.rows}

@@ -25,7 +25,7 @@ from cinderbank.cli.restore.shared_options import (
     refuse_volume_names,
 )
 from cinderbank.client.cluster import split_kind_name
-from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback, plan_undo
+from cinderbank.client.pvc.rollback_target import plan_rollback, plan_undo
 from cinderbank.client.restore.requests import RollbackRequest, UndoRequest
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from itertools import compress, islice
-from typing import NamedTuple
 
-from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
+from cinderbank.bank.catalog.backup import DAMAGED, Backup
 from cinderbank.bank.catalog.listing import READERS, begun_at, first_id, read_entry
 from cinderbank.bank.catalog.search import keys_around_restores
-from cinderbank.bank.catalog.selector import DAMAGED, NOT_ALL_SEARCHED, Point
+from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED
 from cinderbank.bank.catalog.volume_listing import VolumeListing
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import map_parallel
@@ -25,19 +24,13 @@ SAMPLES_PER_VOLUME = 3
 """The newest backup of a volume may be damaged, or be part of an incomplete set."""
 
 
-class BackupRow(NamedTuple):
-    point: Point
-    server: ServerDescription | None = None
-    bootable: bool = True
-
-
-def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[list[BackupRow], list[RunWarning]]:
+def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[list[Backup], list[RunWarning]]:
     """Read the newest `most` backups, and each volume's last few that began before `until`, so that no volume is
     missed. Also return a warning if others are left out."""
     newest = StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now())
     keys = dict.fromkeys(newest.keys)
     if len(keys) < most:
-        return read_rows(bank, newest.keys), []
+        return read_backups(bank, newest.keys), []
     end = volume_listing.END_ID if until is None else first_id(until)
     for site in state.list_sites(bank.store):
         for volume in volume_listing.list_site(bank.store, site, bank.now()).volumes.values():
@@ -46,7 +39,7 @@ def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[li
         f"only the newest {most:,} backups and the last {SAMPLES_PER_VOLUME} of each volume were searched; --as-of"
         " finds earlier ones"
     )
-    return read_rows(bank, list(keys)), [RunWarning(NOT_ALL_SEARCHED, message)] if newest.backups > len(keys) else []
+    return read_backups(bank, list(keys)), [RunWarning(NOT_ALL_SEARCHED, message)] if newest.backups > len(keys) else []
 
 
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
@@ -69,7 +62,7 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
     return found.popitem()[1]
 
 
-def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
+def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Backup]:
     """Read a sample of the backups begun before `until`: each volume's oldest, its two newest (one may be unreadable or
     too late), and those that show whether it has changed since a restore."""
     end, keys = volume_listing.END_ID if until is None else first_id(until), list[PointKey]()
@@ -79,11 +72,11 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
             listed[site, volume.volume_id] = volume
             count = volume.ids.before(end)
             keys += (volume.key(index) for index in sorted({0, count - 2, count - 1}) if 0 <= index < count)
-    found = [row.point for row in read_rows(bank, keys)]
-    return found + [row.point for row in read_rows(bank, sorted(keys_around_restores(found, listed).difference(keys)))]
+    found = read_backups(bank, keys)
+    return found + read_backups(bank, sorted(keys_around_restores(found, listed).difference(keys)))
 
 
-def recent_in_bank(bank: StoredBank, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
+def recent_in_bank(bank: StoredBank, volume_ids: Collection[str], max_age: timedelta) -> list[Backup]:
     """Read the backups of these volumes up to this age, at all sites. An ID shows only when a backup began, which may
     be hours before its snapshot, so one more day is read."""
     now = bank.now()
@@ -92,25 +85,22 @@ def recent_in_bank(bank: StoredBank, volume_ids: Collection[str], max_age: timed
         for key in volume_listing.list_site_keys(bank.store, site, now):
             if key.volume_id in volume_ids and now - begun_at(key.backup_id) - timedelta(days=1) <= max_age:
                 keys.append(key)
-    return [row.point for row in read_rows(bank, keys)]
+    return read_backups(bank, keys)
 
 
-def read_rows(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:
+def read_backups(bank: StoredBank, keys: Sequence[PointKey]) -> list[Backup]:
     damaged = StoredCatalog(bank).damaged(set(keys))
     return list(
-        filter(None, map_parallel(lambda key: read_row(bank, key, DAMAGED if key in damaged else ""), keys, READERS))
+        filter(None, map_parallel(lambda key: read_backup(bank, key, DAMAGED if key in damaged else ""), keys, READERS))
     )
 
 
-def read_row(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | None:
+def read_backup(bank: StoredBank, key: PointKey, fault: str = "") -> Backup | None:
     """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
     described = StoredCatalog(bank).look(key)
     if not isinstance(described, ReadableBackup):
-        return (
-            None if described is None else BackupRow(Point(key=key, at=begun_at(key.backup_id), unreadable=described))
-        )
-    point = Point.of(described.about, fault, described.fingerprint)
-    return BackupRow(point, ServerDescription.from_text(described.about.server), described.about.bootable)
+        return None if described is None else Backup(key=key, at=begun_at(key.backup_id), unreadable=described)
+    return Backup.of(described.about, fault, described.fingerprint)
 
 
 def find_volumes_named(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:

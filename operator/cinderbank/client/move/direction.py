@@ -16,8 +16,8 @@ from datetime import datetime
 
 from cinderbank import lineage
 from cinderbank.api.view import EPOCH, parse_time_or_none
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.name_resolution import DataState, data_differs
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.time_format import format_time
 
 
@@ -34,8 +34,8 @@ class Parent:
 class Ancestry:
     """The backups of volumes, and which volume was restored from which."""
 
-    def __init__(self, backups: Iterable[Point]) -> None:
-        self._backups: dict[str, dict[str, Point]] = {}
+    def __init__(self, backups: Iterable[Backup]) -> None:
+        self._backups: dict[str, dict[str, Backup]] = {}
         self._parents: dict[str, Parent] = {}
         self._origins: dict[str, str] = {}
         for each in backups:
@@ -74,7 +74,7 @@ class Ancestry:
             found[origin] = Parent(origin, min(each.at for each in found.values()))
         return found
 
-    def backups(self, volume_id: str) -> list[Point]:
+    def backups(self, volume_id: str) -> list[Backup]:
         """Return the backups of a volume, the oldest first."""
         return sorted(self._backups.get(volume_id, {}).values(), key=lambda each: each.at)
 
@@ -97,7 +97,7 @@ def why_not_replaceable(ancestry: Ancestry, source_id: str, target_id: str) -> s
     return "no restore connects the two volumes, as when the target's PVC was created empty"
 
 
-def _change_since(fork: Parent, backups: Sequence[Point]) -> str:
+def _change_since(fork: Parent, backups: Sequence[Backup]) -> str:
     forked_at = _to_seconds(fork.at)
     later = [each for each in backups if _to_seconds(each.at) > forked_at]
     earlier = [each for each in backups if _to_seconds(each.at) <= forked_at]
@@ -122,7 +122,7 @@ def _change_since(fork: Parent, backups: Sequence[Point]) -> str:
     )
 
 
-def _differs(one: Point, other: Point) -> bool | None:
+def _differs(one: Backup, other: Backup) -> bool | None:
     return data_differs(DataState(one.at, one.fingerprint), DataState(other.at, other.fingerprint))
 
 

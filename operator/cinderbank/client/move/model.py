@@ -16,7 +16,7 @@ from cinderbank.client.move.restores import TargetState, order_of
 from cinderbank.client.move.sides import Side
 from cinderbank.client.pvc.disaster_recovery import with_reserve_mode
 from cinderbank.client.pvc.rollbacks import PvcRestore, with_replace_mode
-from cinderbank.client.run_specs import UserBackupRequest, restore_spec
+from cinderbank.client.run_specs import UserBackupRequest, backup_source, restore_spec
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import MOVED_TO_TAG
@@ -116,6 +116,6 @@ class NamespacePlan:
 
     def restore_spec(self, pvc: str, site: str, backup_id: str) -> Raw:
         move = self.pvcs[pvc]
-        named = {"bank": {"bankRef": {"name": self.target.bank.name}, "site": site, "backupID": backup_id}}
+        named = backup_source(self.target.bank.name, site, backup_id)
         spec = restore_spec(replace(self.request, delta=move.uses_delta), named, self.target.bank.credentials)
         return with_replace_mode(spec, pvc, move.old_volume) if move.old_volume else with_reserve_mode(spec, pvc)

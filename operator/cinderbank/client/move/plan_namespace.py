@@ -17,7 +17,7 @@ from cinderbank.client.move.record import is_untouched, write_record
 from cinderbank.client.move.request import MoveRequest, names_pvc
 from cinderbank.client.move.restores import is_ready_for_pods, restored_volume_id
 from cinderbank.client.move.sides import Side
-from cinderbank.client.pvc.plan_rollback_and_undo import require_one_set
+from cinderbank.client.pvc.rollback_target import require_one_set
 from cinderbank.client.suspension import resume_backups, suspend_backups
 from cinderbank.errors import SourceGone, format_names
 from cinderbank.facts import VolumeFacts

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.client.dry_runs import check_with_operator
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.pvc.all_namespaces import problem_of
-from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
+from cinderbank.client.restore.planned import PlannedRestore
+from cinderbank.client.restore.planner import check_named
 from cinderbank.controllers.context.namespace_quota import UnchargedVolume, read_storage_limits, require_within_limits
 from cinderbank.errors import InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB
@@ -50,7 +53,7 @@ def _check_resource_quota(plan: NamespacePlan) -> None:
 def _try_restores(plan: NamespacePlan) -> dict[str, PlannedRestore]:
     """Let the target's operator plan the restores, with earlier backups in place of the final ones."""
     usable = [each for each in plan.source.backups[plan.source.bank.name] if not each.problem]
-    newest: dict[str, Point] = {each.key.volume_id: each for each in sorted(usable, key=lambda each: each.at)}
+    newest: dict[str, Backup] = {each.key.volume_id: each for each in sorted(usable, key=lambda each: each.at)}
     specs = {}
     for name in plan.pvcs:
         if name in plan.underway or plan.state.unfinished(name):
@@ -64,7 +67,7 @@ def _try_restores(plan: NamespacePlan) -> dict[str, PlannedRestore]:
             plan.warn(
                 plan.label(name), f"the target's operator checks its restore only during the move, because {cause}"
             )
-    return {each.label: each for each in plan_restores(plan.target.cluster, specs)} if specs else {}
+    return {each.label: each for each in check_named(partial(check_with_operator, plan.target.cluster), specs)}
 
 
 def _why_target_reads_no_backup(plan: NamespacePlan) -> str:
@@ -73,7 +76,7 @@ def _why_target_reads_no_backup(plan: NamespacePlan) -> str:
     return "its namespace needs a grant at the target" if plan.target.bank.needs_grant else ""
 
 
-def _stand_in(plan: NamespacePlan, name: str, newest: Mapping[str, Point]) -> Point | None:
+def _stand_in(plan: NamespacePlan, name: str, newest: Mapping[str, Backup]) -> Backup | None:
     volume_id = plan.pvcs[name].volume.id
     return next((newest[each] for each in (volume_id, *plan.ancestry.ancestors(volume_id)) if each in newest), None)
 

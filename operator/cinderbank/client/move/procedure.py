@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -22,6 +22,7 @@ from cinderbank.client.advice import ObjectProblem, explain_reason, find_problem
 from cinderbank.client.cancellation import cancel
 from cinderbank.client.cluster import title
 from cinderbank.client.creation import create_once
+from cinderbank.client.dry_runs import check_with_operator
 from cinderbank.client.move import backups
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.move.plan_namespace import PVC_IN_USE, TARGET_MAY_BE_NEWER
@@ -33,7 +34,8 @@ from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.lookup import volumes_of_pvcs
 from cinderbank.client.pvc.reserved_volumes import lost_reservations
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
-from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
+from cinderbank.client.restore.planned import PlannedRestore
+from cinderbank.client.restore.planner import check_named
 from cinderbank.client.suspension import resume_backups, suspend_backups, wait_for_policies
 from cinderbank.errors import (
     CinderbankError,
@@ -141,6 +143,7 @@ class NamespaceMove:
             self.backups = yield from _retry(partial(backups.read_run, self._source, attempt.run))
             if missing := self.plan.pvcs.keys() - self.backups.keys():
                 raise SourceGone(f"the final VolumeBackup of {format_names(sorted(missing))} was deleted")
+            self._note_stalled(self.backups.values())
             for raw in self.backups.values():
                 if backups.is_unusable(raw) or self._is_stuck(raw):
                     raise _failure_of(raw, self.plan.source.site)
@@ -149,23 +152,45 @@ class NamespaceMove:
             yield from self._pause()
 
     def _restore(self) -> Steps[None]:
+        """Give each PVC of the target its final backup. This replaces volumes at a site that may be live."""
         yield from _retry(self._require_own_attempt)
         self.working_at = self.plan.target
+        yield from self._keep_only_restores_of_final_backups()
+        # From here on, no restore of ours can give a PVC older data.
+        checked = yield from _retry(self._check_missing_restores)
+        # The checks may have taken minutes. The next step cannot be taken back once a Pod has started, so look again.
+        yield from _retry(self._verify_source)
+        yield from _retry(self._require_no_pods)
+        yield from self._start_restores(checked)
+        # Every PVC has a restore of its final backup, and the operator finishes those without this command.
+        yield from self._wait_until_restored()
+        yield from _retry(self._require_reservations)
+        # The target has the data of the final backups. That is all data only if the source is still untouched.
+        yield from _retry(self._verify_source)
+
+    def _keep_only_restores_of_final_backups(self) -> Steps[None]:
         state = yield from _retry(self._read_target)
         self.restores = state.restores_of(self.backups)
         yield from self._cancel_restores(keep=[each.name for each in self.restores.values()])
-        dry_runs = yield from _retry(self._plan_missing_restores)
-        yield from _retry(self._verify_source)
-        yield from _retry(self._require_no_pods)
+
+    def _start_restores(self, checked: Sequence[PlannedRestore]) -> Steps[None]:
         state = yield from _retry(self._read_target)
-        self._may_have_restores = True
-        for body in state.build(dry_runs):
+        self._may_have_restores = True  # before the request, whose answer may be lost
+        for body in state.build(checked):
             restore = PvcRestore((yield from _retry(partial(create_once, self._target, body))))
             self.restores[restore.claim] = restore
-        while not (yield from _retry(self._are_restored)):
+
+    def _wait_until_restored(self) -> Steps[None]:
+        while True:
+            state = yield from _retry(self._read_target)
+            self.restores = self._current_restores(state)
+            self._note_stalled(each.raw for each in self.restores.values())
+            self._require_no_failed_restore()
+            if all(has_succeeded(each.raw) for each in self.restores.values()):
+                self._require_restored_volumes(state)
+                if not self._has_unbound_pvc(state):
+                    return
             yield from self._pause()
-        yield from _retry(self._require_reservations)
-        yield from _retry(self._verify_source)
 
     def _require_reservations(self) -> None:
         try:
@@ -180,12 +205,12 @@ class NamespaceMove:
             message = f"the new PersistentVolumes of these PVCs were deleted or taken: {format_names(lost)}"
             raise ResourceFailed(message, reason="PersistentVolumeGone")
 
-    def _plan_missing_restores(self) -> list[PlannedRestore]:
+    def _check_missing_restores(self) -> list[PlannedRestore]:
         specs = {}
         for pvc in sorted(self.plan.pvcs.keys() - self.restores.keys()):
             status = VolumeBackup(self.backups[pvc]).status
             specs[pvc] = self.plan.restore_spec(pvc, required(status.site), required(status.backup_id))
-        dry_runs = plan_restores(self._target, specs) if specs else []
+        dry_runs = check_named(partial(check_with_operator, self._target), specs)
         for each in dry_runs:
             if problem := each.problem:
                 raise ResourceFailed(
@@ -193,37 +218,42 @@ class NamespaceMove:
                 )
         return dry_runs
 
-    def _are_restored(self) -> bool:
-        state = self._read_target()
-        site = self.plan.target.site
-        for pvc, earlier in self.restores.items():
+    def _current_restores(self, state: TargetState) -> dict[str, PvcRestore]:
+        for earlier in self.restores.values():
             if earlier.name not in state.history.by_name:
-                raise SourceGone(f"{earlier.title} was deleted at {site}")
-            self.restores[pvc] = state.history.by_name[earlier.name]
-        failing = [each.raw for each in self.restores.values() if each.is_given_up or self._is_stuck(each.raw)]
-        if early := [
-            PvcRestore(raw).claim for raw in failing if _failure_of(raw, site).reason == "ClaimHasOtherVolume"
-        ]:
+                raise SourceGone(f"{earlier.title} was deleted at {self.plan.target.site}")
+        return {pvc: state.history.by_name[earlier.name] for pvc, earlier in self.restores.items()}
+
+    def _require_no_failed_restore(self) -> None:
+        failing = {pvc: each for pvc, each in self.restores.items() if each.is_given_up or self._is_stuck(each.raw)}
+        errors = {pvc: _failure_of(each.raw, self.plan.target.site) for pvc, each in failing.items()}
+        if early := [pvc for pvc, each in errors.items() if each.reason == "ClaimHasOtherVolume"]:
             raise _created_early(early)
-        if failing:
-            errors = [_failure_of(raw, site) for raw in failing]
-            raise ResourceFailed(format_names([each.message for each in errors], "; ", 3), reason=errors[0].reason)
-        if not all(has_succeeded(each.raw) for each in self.restores.values()):
-            return False
+        if first := next(iter(errors.values()), None):
+            raise ResourceFailed(format_names([each.message for each in errors.values()], "; ", 3), reason=first.reason)
+
+    def _require_restored_volumes(self, state: TargetState) -> None:
+        """A reservation succeeds also if its PVC was created before it, with an empty volume."""
         if other := self.plan.pvcs.keys() - state.restores_of(self.backups).keys():
             raise _created_early(sorted(other))
-        # A PVC that is waiting for a volume could still get an empty one, and belongs in the first run.
-        return all(each.is_completed for pvc, each in self.restores.items() if pvc in state.volumes)
+
+    def _has_unbound_pvc(self, state: TargetState) -> bool:
+        """A PVC that is waiting for a volume could still get an empty one, and belongs in the first run."""
+        return any(pvc in state.volumes and not each.is_completed for pvc, each in self.restores.items())
+
+    def _note_stalled(self, objects: Iterable[Raw]) -> None:
+        """Record since when this command has seen each object Stalled. The cause may have ended while none ran."""
+        for raw in objects:
+            found = AnyKind(raw)
+            waits_for_others = found.condition("Stalled").reason == "WaitingForSet"
+            if is_stalled(raw) and not has_succeeded(raw) and not waits_for_others:
+                self._stalled_since.setdefault(found.metadata.uid, time.monotonic())
+            else:
+                self._stalled_since.pop(found.metadata.uid, None)
 
     def _is_stuck(self, raw: Raw) -> bool:
-        """Return True if the object stays Stalled. The cause may have ended while no command was running."""
-        found = AnyKind(raw)
-        waits_for_others = found.condition("Stalled").reason == "WaitingForSet"
-        if not is_stalled(raw) or has_succeeded(raw) or waits_for_others:
-            self._stalled_since.pop(found.metadata.uid, None)
-            return False
-        since = self._stalled_since.setdefault(found.metadata.uid, time.monotonic())
-        return time.monotonic() - since > MAX_STALLED_SECONDS
+        since = self._stalled_since.get(AnyKind(raw).metadata.uid)
+        return since is not None and time.monotonic() - since > MAX_STALLED_SECONDS
 
     def _hand_over(self, attempt: Attempt) -> None:
         resume_backups(self._target)

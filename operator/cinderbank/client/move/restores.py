@@ -10,7 +10,7 @@ from cinderbank.client.advice import is_reserved
 from cinderbank.client.pvc import operator_managed
 from cinderbank.client.pvc.disaster_recovery import build_reservation
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_set_members, digest
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.kube.objects import Raw
 from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import MOVE_ORDER_PREFIX, ORDER_LABEL, PvcMode
@@ -81,7 +81,7 @@ class TargetState:
         bodies = []
         replacements = {}
         for each in plans:
-            if PvcRestore(each.dry_run).target.mode is PvcMode.REPLACE:
+            if each.pvc_mode == PvcMode.REPLACE:
                 replacements[each.label] = each.body["spec"]
                 continue
             # A controller looks for its PVCs by their labels, and would not take a reserved volume.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from cinderbank import lineage
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBackupPolicy, parse_time_or_none
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.catalog.from_cluster import catalog_warnings, list_in_cluster
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster
@@ -52,7 +52,7 @@ class Side:
     pvcs: Mapping[str, Raw]
     persistent_volumes: Mapping[str, Raw]
     """Those of the PVCs, those that running rollbacks replace, and all that restores have created."""
-    backups: Mapping[str, Sequence[Point]]
+    backups: Mapping[str, Sequence[Backup]]
     """What the catalog of each BackupBank lists, from all sites."""
     policies: Sequence[VolumeBackupPolicy]
     record: MoveRecord | None
@@ -87,7 +87,7 @@ def read_side(cluster: Cluster, bank: BankChoice, projects: Projects) -> Side:
             volume_names.add(metadata.get(lineage.CSI_PERSISTENT_VOLUME))
     backups = {}
     for each in map(BackupBank, cluster.all(BACKUP_BANK)):
-        backups[each.metadata.name] = [row.point for row in list_in_cluster(cluster, each.metadata.name)]
+        backups[each.metadata.name] = list_in_cluster(cluster, each.metadata.name)
     return Side(
         cluster=cluster,
         bank=bank,
@@ -220,7 +220,7 @@ def _require_ready(bank: BackupBank | ClusterBackupBank, role: str) -> None:
 
 def read_ancestry(source: Side, target: Side) -> Ancestry:
     """Combine what both sides know of backups and restores. Later sources are more exact than earlier ones."""
-    backups: list[Point] = []
+    backups: list[Backup] = []
     for listed in (*source.backups.values(), *target.backups.values()):
         backups += listed
     ancestry = Ancestry(backups)

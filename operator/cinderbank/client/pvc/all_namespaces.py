@@ -13,7 +13,7 @@ from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster, default_banks
 from cinderbank.client.poll_timer import PollTimer
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.pvc.recovery_plan import COLUMNS, RecoveryPlan
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path
@@ -187,25 +187,25 @@ def create_namespace(cluster: Cluster, selector: NamespaceSelector, *, dry_run: 
     return None
 
 
-def refused_plan(namespace: str, problem: ObjectProblem) -> RestorePlan:
-    return RestorePlan("", [], [], {f"namespace {namespace}": problem})
+def refused_plan(namespace: str, problem: ObjectProblem) -> RecoveryPlan:
+    return RecoveryPlan("", [], [], {f"namespace {namespace}": problem})
 
 
-def merge_plans(columns: str, plans: Collection[RestorePlan]) -> RestorePlan:
-    return RestorePlan(
-        columns,
+def merge_plans(plans: Collection[RecoveryPlan]) -> RecoveryPlan:
+    return RecoveryPlan(
+        COLUMNS,
         [row for each in plans for row in each.rows],
         [*dict.fromkeys(text for each in plans for text in each.warnings)],
         {label: it for each in plans for label, it in each.problems.items()},
         sorted({cloud for each in plans for cloud in each.clouds}),
         reminders=[*dict.fromkeys(text for each in plans for text in each.reminders)],
         objects={label: it for each in plans for label, it in each.objects.items()},
-        dry_runs=[it for each in plans for it in each.dry_runs],
+        restores=[it for each in plans for it in each.restores],
         namespaces={name: it for each in plans for name, it in each.namespaces.items()},
     )
 
 
-def with_age_warnings(plans: Mapping[str, RestorePlan]) -> dict[str, RestorePlan]:
+def with_age_warnings(plans: Mapping[str, RecoveryPlan]) -> dict[str, RecoveryPlan]:
     """Warn of the namespaces whose backups ended early. Nothing prunes the bank of a deleted namespace."""
     last_at = {name: max(row["snapshotAt"] for row in plan.rows) for name, plan in plans.items() if plan.rows}
     newest_at = max(last_at.values(), default=EPOCH)

@@ -7,11 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
-from cinderbank.bank.catalog.selector import Point, group_by_volume
+from cinderbank.bank.catalog.selector import group_by_volume
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_named_restore, with_reclaim_default
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.mappings import deep_merge
@@ -24,13 +25,13 @@ from cinderbank.runs.pvc.interface import is_object_name
 class BankPvcs:
     claims: Mapping[str, Mapping[str, Sequence[str]]]
     """The source namespaces of each PVC, by target namespace and PVC name. More than one is a conflict."""
-    without_claim: Sequence[Point]
+    without_claim: Sequence[Backup]
     """The newest backup of each volume that never had a PVC."""
-    unreadable: Sequence[Point]
+    unreadable: Sequence[Backup]
     """A backup of each volume of which none can be read. It may have had any PVC."""
 
 
-def find_bank_pvcs(points: Sequence[Point], namespaces: Mapping[str, str]) -> BankPvcs:
+def find_bank_pvcs(points: Sequence[Backup], namespaces: Mapping[str, str]) -> BankPvcs:
     """Find the PVCs of these backups. `namespaces` maps old names to new ones, and a mapped PVC takes the place of one
     that had the new name all along."""
     sources_of: dict[tuple[str, str], set[str]] = defaultdict(set)
@@ -48,13 +49,13 @@ def find_bank_pvcs(points: Sequence[Point], namespaces: Mapping[str, str]) -> Ba
     return BankPvcs(dict(found), without_pvc, [*unreadable.values()])
 
 
-def pvcs_never_seen_bound(points: Iterable[Point]) -> set[tuple[str, str]]:
+def pvcs_never_seen_bound(points: Iterable[Backup]) -> set[tuple[str, str]]:
     """Return the PVCs that appear only as the former PVC of a volume: no backup shows them bound."""
     readable = [each for each in points if not each.unreadable]
     return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
 
 
-def abandoned_pvcs(points: Sequence[Point]) -> set[tuple[str, str]]:
+def abandoned_pvcs(points: Sequence[Backup]) -> set[tuple[str, str]]:
     """Return the PVCs that have missed the last two daily runs of each site that had them."""
     readable = [each for each in points if not each.unreadable]
     last_at = last_backup_by_site(readable, None)
@@ -91,31 +92,31 @@ def with_reserve_mode(spec: Raw, claim: str) -> Raw:
 
 def build_reservation(history: RestoreHistory, planned: PlannedRestore) -> Raw:
     """Return the VolumeRestore that reserves a volume. Commands that see the same restores give it the same name."""
-    pvc = planned.row["claim"]
+    pvc = planned.pvc
     return build_named_restore(pvc, [each.view.metadata.uid for each in history.into(pvc)], planned.body["spec"])
 
 
 def with_source_warnings(plans: Sequence[PlannedRestore], last_at: Mapping[str, datetime]) -> list[PlannedRestore]:
     """Add warnings about old backups and mixed sites to the plans. `last_at` has each site's last backup time."""
-    possible = [each for each in plans if not each.problem]
-    newest = max((each.resolved.snapshot_at for each in possible), default=None)
+    possible = {each.label: each.backup for each in plans if each.backup and not each.problem}
+    newest = max((each.at for each in possible.values()), default=None)
     warnings: dict[str, list[RunWarning]] = defaultdict(list)
-    for each in possible:
+    for label, backup in possible.items():
         assert newest is not None
-        behind = max(newest, last_at.get(each.resolved.site, newest)) - each.resolved.snapshot_at
+        behind = max(newest, last_at.get(backup.site, newest)) - backup.at
         if behind > MAX_ORIGINAL_LAG:
             message = (
-                f"the last backup of PVC {each.label} is {behind.total_seconds() / 3600:.0f} hours older than that of"
+                f"the last backup of PVC {label} is {behind.total_seconds() / 3600:.0f} hours older than that of"
                 " others. If the PVC was deleted on purpose, delete its VolumeRestore"
             )
-            warnings[each.label].append(RunWarning("ClaimMayBeGone", message))
-    if len(sites := sorted({each.resolved.site for each in possible})) > 1:
+            warnings[label].append(RunWarning("ClaimMayBeGone", message))
+    if len(sites := sorted({each.site for each in possible.values()})) > 1:
         note = RunWarning("SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them")
-        for each in possible:
-            warnings[each.label].append(note)
+        for label in possible:
+            warnings[label].append(note)
     return [each.noting(warnings[each.label]) for each in plans]
 
 
-def last_backup_by_site(points: Iterable[Point], as_of: datetime | None) -> dict[str, datetime]:
+def last_backup_by_site(points: Iterable[Backup], as_of: datetime | None) -> dict[str, datetime]:
     found = (each for each in points if not each.unreadable and (as_of is None or each.at <= as_of))
-    return {each.key.site: each.at for each in sorted(found, key=lambda each: each.at)}
+    return {each.key.site: each.at for each in sorted(found, key=lambda each: each.rank)}

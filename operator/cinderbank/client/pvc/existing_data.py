@@ -11,19 +11,18 @@ from datetime import datetime
 from cinderbank import lineage
 from cinderbank.api.view import EPOCH, AnyKind, or_empty, parse_time_or_none
 from cinderbank.api.volume_restore import BankSource
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.catalog.run_choice import RunChoice, last_snapshot_at
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_backup_id
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import disaster_recovery
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
-from cinderbank.client.restore.choice import as_of_option
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
+from cinderbank.client.restore.run_messages import as_of_option
 from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import Forbidden
-from cinderbank.facts import RunBackup
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import value_at
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
@@ -48,7 +47,7 @@ class ExistingData:
     """If the backup is not known: when the PVC was created."""
     volume_id: str = ""
     restored_at: datetime = EPOCH
-    catalog: Sequence[Point] = ()
+    catalog: Sequence[Backup] = ()
     """The backups of the PVC that the catalog lists."""
 
     @property
@@ -59,7 +58,7 @@ class ExistingData:
 
 
 def read_existing(
-    cluster: Cluster, history: RestoreHistory, pvc: str, volume: str, catalog: Sequence[Point]
+    cluster: Cluster, history: RestoreHistory, pvc: str, volume: str, catalog: Sequence[Backup]
 ) -> ExistingData | None:
     """Return the data that a PVC has or will get, or None if it has neither a volume nor a running restore."""
     found = ExistingData(volume, history.at_work(pvc), catalog=catalog)
@@ -89,7 +88,7 @@ def read_existing(
     return found
 
 
-def needs_dry_run(data: ExistingData, request: UserRestoreRequest) -> bool:
+def needs_history(data: ExistingData, request: UserRestoreRequest) -> bool:
     """Return False if the catalog is enough to check the data. That needs usable backups that are part of no run."""
     catalog = data.catalog
     if not catalog or any(each.problem or lineage.run_id_from_tags(each.tags, each.backup_name) for each in catalog):
@@ -99,7 +98,7 @@ def needs_dry_run(data: ExistingData, request: UserRestoreRequest) -> bool:
 
 
 def find_conflict(
-    data: ExistingData, request: UserRestoreRequest, plan: PlannedRestore | None, chosen: RunBackup | None
+    data: ExistingData, request: UserRestoreRequest, plan: PlannedRestore | None, chosen: Backup | None
 ) -> ObjectProblem | None:
     """Return why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
     history = plan.history if plan else []
@@ -109,7 +108,7 @@ def find_conflict(
     if data.volume_id and data.volume_id in sources and not request.as_of:
         return None  # the backup is of the PVC's own volume
     if history and data.running and not data.backup_id:  # its selector will find the newest backup
-        data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
+        data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].at)
     summary, reason = _describe_data(data), exclusion_reason(data, request)
     if plan and not reason and _is_kept_by_as_of(data, request, plan):
         return None
@@ -173,7 +172,7 @@ def _is_kept_by_as_of(data: ExistingData, request: UserRestoreRequest, plan: Pla
     not matter, even if they are incomplete or ambiguous."""
     if not request.as_of or not (plan.history or (plan.problem and plan.problem.reason == "SelectorAmbiguous")):
         return False
-    times = [each.snapshot_at for each in plan.history] or [it.at for it in data.catalog if it.at <= request.as_of]
+    times = [each.at for each in plan.history] or [it.at for it in data.catalog if it.at <= request.as_of]
     return bool(times) and max(times) < data.snapshot_at <= request.as_of
 
 
@@ -183,26 +182,24 @@ def _describe_data(data: ExistingData) -> str:
     return f"the PVC {'was restored from' if data.volume else 'gets'} the snapshot of {format_time(data.snapshot_at)}"
 
 
-def _mismatch_reason(
-    data: ExistingData, request: UserRestoreRequest, history: Sequence[RunBackup], chosen: RunBackup
-) -> str:
+def _mismatch_reason(data: ExistingData, request: UserRestoreRequest, history: Sequence[Backup], chosen: Backup) -> str:
     """Return how the data differs from the chosen backup, or "". --as-of also accepts data whose backup is gone."""
-    is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in history)
+    is_gone = data.snapshot_at > chosen.at and all(each.backup_id != data.backup_id for each in history)
     if data.backup_id == chosen.backup_id or (is_gone and request.as_of and request.as_of >= data.snapshot_at):
         return ""
     if request.same_run and _has_missed_objective_since(data, history, chosen):
         return ""
-    reason = f"but this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
+    reason = f"but this command would now choose the snapshot of {format_time(chosen.at)}"
     return f"{reason}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else reason
 
 
-def _has_missed_objective_since(data: ExistingData, history: Sequence[RunBackup], chosen: RunBackup) -> bool:
+def _has_missed_objective_since(data: ExistingData, history: Sequence[Backup], chosen: Backup) -> bool:
     """Return True if an earlier attempt of the command took the last complete run, and only time has passed since.
     Data from a rehearsal differs: it was restored before the chosen backup was made."""
-    complete = next((each for each in history if each.is_complete), None)
-    if chosen.group or complete is None or complete.backup_id != data.backup_id:
+    complete = next((each for each in history if each.run.is_complete), None)
+    if chosen.run.group or complete is None or complete.backup_id != data.backup_id:
         return False
-    return complete.meets_objective is False and data.restored_at > chosen.snapshot_at
+    return complete.meets_objective is False and data.restored_at > chosen.at
 
 
 def _leftover_reason(data: ExistingData, request: UserRestoreRequest) -> str:
@@ -228,14 +225,14 @@ def has_mixed_runs(
     own = {name: it for name, plan in plans.items() for it in plan.history if it.backup_id == existing[name].backup_id}
     is_split = any(len({own[name].run_key for name in group if name in own}) > 1 for group in choice.groups)
     chosen = choice.backups
-    return is_split or any(name not in chosen or it.snapshot_at > chosen[name].snapshot_at for name, it in own.items())
+    return is_split or any(name not in chosen or it.at > chosen[name].at for name, it in own.items())
 
 
 def options_to_keep(
-    data: ExistingData, request: UserRestoreRequest, chosen: RunBackup | None, times: Iterable[datetime]
+    data: ExistingData, request: UserRestoreRequest, chosen: Backup | None, times: Iterable[datetime]
 ) -> str:
     """Return the options with which the command accepts this data. `times` are those of all existing data."""
-    newer_at = chosen.snapshot_at if chosen and chosen.snapshot_at > data.snapshot_at else None
+    newer_at = chosen.at if chosen and chosen.at > data.snapshot_at else None
     site = f"--site={data.site} " if data.site and request.site not in (None, data.site) else ""
     return site + as_of_option(max(each for each in times if newer_at is None or each < newer_at))
 
@@ -253,14 +250,14 @@ def conflict_advice(data: ExistingData, keep: str, cancel: str, rollback: str) -
 
 
 def rollback_commands(
-    plans: Mapping[str, PlannedRestore], chosen: Mapping[str, RunBackup], command: Callable[[Sequence[str], str], str]
+    plans: Mapping[str, PlannedRestore], chosen: Mapping[str, Backup], command: Callable[[Sequence[str], str], str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each label with the rollback that gives it its chosen backup. The PVCs of one run share a command."""
     runs: dict[object, list[str]] = defaultdict(list)
     for label in plans.keys() & chosen.keys():
-        runs[plans[label].resolved.bank_name, chosen[label].run_key].append(label)
+        runs[value_at(plans[label].spec, "source.bank.bankRef.name"), chosen[label].run_key].append(label)
     for labels in map(sorted, runs.values()):
-        is_newest = all(plans[each].resolved.backup_id == chosen[each].backup_id for each in labels)
+        is_newest = all(plans[each].history[0].backup_id == chosen[each].backup_id for each in labels)
         option = "" if is_newest else as_of_option(last_snapshot_at(chosen[each] for each in labels))
         for first in range(0, len(labels), MAX_SET_MEMBERS):
             batch = labels[first : first + MAX_SET_MEMBERS]

@@ -7,46 +7,42 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from cinderbank import lineage
-from cinderbank.api.run_status import PvcStatus
-from cinderbank.api.view import or_empty
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.dry_runs import pvc_creator_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.errors import format_names
 from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.runs.pvc.creator import Creator, CreatorKind, infer_creator, recorded_owner
-from cinderbank.runs.pvc.metadata import PvcMetadata
-
-
-def pvc_creator_of(restore: PvcRestore) -> Creator | None:
-    """Return what created the backed-up PVC; None until the backup is found. Old operators report only its metadata."""
-    pvc = or_empty(restore.view.status.claim, PvcStatus)
-    if pvc.creator:
-        return Creator(pvc.creator.kind, pvc.creator.evidence, pvc.creator.guessed)
-    metadata = PvcMetadata(pvc.metadata.labels, pvc.metadata.annotations) if pvc.metadata else None
-    return infer_creator({}, metadata) if pvc.name else None
+from cinderbank.runs.pvc.creator import Creator, CreatorKind, recorded_owner
+from cinderbank.runs.state import required
 
 
 def must_create_pvc(planned: PlannedRestore) -> bool:
-    creator = None if planned.problem else pvc_creator_of(PvcRestore(planned.dry_run))
+    return not planned.problem and is_of_controller(planned)
+
+
+def is_of_controller(planned: PlannedRestore) -> bool:
+    """Return True if the check has found that a controller looks for this PVC, even if the restore is refused."""
+    creator = planned.check.pvc_creator if planned.check and not planned.check.problem else None
     return creator is not None and creator.kind is CreatorKind.CONTROLLER
 
 
 def with_create_mode(planned: PlannedRestore) -> PlannedRestore:
     """Return the plan in the mode Create. The modes plan alike as long as the PVC does not exist."""
     target = {"persistentVolumeClaim": {"mode": PvcMode.CREATE.value}}
-    return replace(planned, dry_run=deep_merge(planned.dry_run, {"spec": {"target": target}}))
+    return replace(planned, spec=deep_merge(planned.spec, {"target": target}))
 
 
 def creation_problem(
-    planned: PlannedRestore, points: Iterable[Point], owners: Mapping[str, str]
+    planned: PlannedRestore, points: Iterable[Backup], owners: Mapping[str, str]
 ) -> ObjectProblem | None:
     """Return why this PVC must not be created for its controller automatically, or None. `points` are the backups that
     the user's options allow, and `owners` has the owner of each PVC that exists in the namespace."""
-    pvc, resolved = planned.row["claim"], planned.resolved
+    pvc = planned.pvc
+    resolved = required(planned.backup)
     of_site = [it for it in points if it.key.site == resolved.site]
     own = next((it for it in of_site if it.key.backup_id == resolved.backup_id), None)
     owner = recorded_owner(own.tags) if own else ""
@@ -61,7 +57,7 @@ def creation_problem(
     return None
 
 
-def _outlives(other: Point, own: Point, last: Point) -> bool:
+def _outlives(other: Backup, own: Backup, last: Backup) -> bool:
     """Return True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that
     a policy made of the PVC of `own`, or else `own`."""
     if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
@@ -73,7 +69,7 @@ def _outlives(other: Point, own: Point, last: Point) -> bool:
     return run > own_run if policy else other.at - own.at > MAX_ORIGINAL_LAG
 
 
-def _policy_and_run(point: Point) -> tuple[str, str]:
+def _policy_and_run(point: Backup) -> tuple[str, str]:
     """Return a backup's policy and run, or two empty strings. The retry of a failed backup counts for its original
     run."""
     run = lineage.run_from_tags(point.tags, point.backup_name)
@@ -91,17 +87,24 @@ class SyncReadiness:
     has_controllers: bool = False
     _notes: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
-    def add(self, label: str, restore: PvcRestore) -> None:
-        """Record any problem or note for a dry run or restore whose PVC the application has not taken yet."""
-        if (creator := pvc_creator_of(restore)) is None:
+    def add(self, label: str, restore: PvcRestore | PlannedRestore) -> None:
+        """Record any problem or note for a restore whose PVC the application has not taken yet."""
+        if isinstance(restore, PlannedRestore):
+            self._add(label, required(restore.check).pvc_creator, restore.pvc_mode, "its restore")
+        else:
+            self._add(label, pvc_creator_of(restore.view), restore.target.mode, restore.title)
+
+    def _add(self, label: str, creator: Creator | None, mode: str | None, title: str) -> None:
+        if creator is None:
             return
-        is_reserved, basis = restore.target.mode is PvcMode.RESERVE, creator.evidence
+        is_reserved = mode == PvcMode.RESERVE
+        basis = creator.evidence
         if creator.kind is CreatorKind.UNKNOWN:
             self.problems[label] = explain_reason(
                 "ClaimCreatorUnknown", f"it is not known what created this PVC: {basis}"
             )
         elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
-            text = f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
+            text = f"{title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
             self.problems[label] = explain_reason("ClaimOnlyReserved", text)
         elif creator.kind is CreatorKind.POD:
             self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import view_as
 from cinderbank.api.volume_restore import Mappings, PlanStatus, VolumeRestoreSpec
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.client.advice import explain_for_restore
 from cinderbank.client.cluster import Cluster
-from cinderbank.errors import CinderbankError
+from cinderbank.client.dry_runs import RestoreCheck, read_warnings
+from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import ENCRYPTION_TAG, ChunkPresence, FreeQuota, RunWarning, size_gib
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
@@ -49,7 +54,33 @@ class Preflight:
             )
         return cls("StorageClasses are checked after the confirmation", offered, cinder.quota_left(), default_mappings)
 
-    def check(self, bank: StoredBank, backup: BackupDescription, raw_spec: Raw) -> PlanStatus:
+    def check(self, bank: StoredBank, namespace: str, spec: Raw) -> RestoreCheck:
+        """Check a spec that names its backup, as far as this machine can. Raises InvalidSpec if that is gone."""
+        named = spec["source"]["bank"]
+        about = bank.find(named["backupID"], named["site"])
+        if about is None:
+            raise InvalidSpec(f"backup {named['backupID']} was just deleted", reason="BackupNotFound")
+        bank_name = named["bankRef"]["name"]
+        check = RestoreCheck(
+            spec=spec,
+            cloud=f"that of ClusterBackupBank {bank_name}",
+            bank_name=bank_name,
+            backup=Backup.of(about),
+            source=view_as(SourceVolume, {"id": about.volume_id, "name": about.volume_name}),
+        )
+        try:
+            plan = self.plan(bank, about, spec)
+        except CinderbankError as error:  # it concerns only this PVC
+            return replace(check, problem=explain_for_restore(error.reason, error.message, spec, namespace))
+        return replace(
+            check,
+            warnings=read_warnings(plan.warnings),
+            size_gib=plan.size_gib,
+            transfer_bytes=about.size_bytes if about.data_bytes is None else about.data_bytes,
+            quota_left=plan.quota_left,
+        )
+
+    def plan(self, bank: StoredBank, backup: BackupDescription, raw_spec: Raw) -> PlanStatus:
         """Return the plan of the restore with this spec. Raises InvalidSpec if the volume cannot be placed."""
         spec = VolumeRestoreSpec.read(raw_spec, "spec")
         placement = self._place(backup, spec)

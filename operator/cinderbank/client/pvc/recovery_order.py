@@ -11,9 +11,10 @@ from collections.abc import Iterable, Mapping, Set
 from datetime import timedelta
 
 from cinderbank.bank.catalog.retirement import PvcActivity
+from cinderbank.client.pvc.recovery_plan import RecoveryPlan
 from cinderbank.client.restore.backend import ClusterBackend
-from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.plan import possible_checks, quota_warning
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.controllers.context.namespace_quota import read_storage_limits
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import size_gib
@@ -31,50 +32,45 @@ def has_ended_with_pod(activity: PvcActivity) -> bool:
     return activity.has_missed_run and is_owned_by_pod(activity.last_backup.tags)
 
 
-def retired_labels(plan: RestorePlan) -> set[str]:
+def retired_labels(plan: RecoveryPlan) -> set[str]:
     return {label for label, each in _activity(plan).items() if each.is_retired}
 
 
-def original_labels(plan: RestorePlan) -> set[str]:
+def original_labels(plan: RecoveryPlan) -> set[str]:
     return set[str]().union(*(part.originals for part in plan.namespaces.values()))
 
 
-def unplanned_live_labels(plan: RestorePlan) -> set[str]:
+def unplanned_live_labels(plan: RecoveryPlan) -> set[str]:
     """Return the live PVCs and the namespaces that will need quota once their problem is solved."""
     unplanned = {label for label, it in plan.problems.items() if it.reason not in _NEEDS_NO_VOLUME}
     return unplanned - retired_labels(plan) - original_labels(plan)
 
 
-def in_waves(plan: RestorePlan) -> list[set[str]]:
+def in_waves(plan: RecoveryPlan) -> list[set[str]]:
     """Group the labels of the new and the running restores. Retired PVCs are last, and never share a wave with others."""
     return _group(plan, is_short=_is_short(plan))
 
 
-def first_wave(plan: RestorePlan) -> set[str]:
+def first_wave(plan: RecoveryPlan) -> set[str]:
     """Return the labels that may start while `plan` still has the previews of other namespaces. No result of their
     checks puts a PVC before these. Call it before any of the restores has taken quota."""
-    knows_quota = any(_has_quota_reading(each) for each in plan.dry_runs)
+    knows_quota = any(each.quota_left is not None for each in possible_checks(plan.restores))
     waves = _group(plan, is_short=_is_short(plan) or not knows_quota)
     return waves[0] - retired_labels(plan) if waves else set()
 
 
-def may_start_early(checked: RestorePlan, first: Set[str]) -> set[str]:
+def may_start_early(checked: RecoveryPlan, first: Set[str]) -> set[str]:
     """Return the labels of a checked namespace that start at once. `first` is the `first_wave` of the cluster."""
     # The check may have found a ResourceQuota that came with the new namespace, or a later run.
     own_waves = in_waves(checked)
     return (own_waves[0] & first) - retired_labels(checked) if own_waves else set()
 
 
-def _has_quota_reading(dry_run: PlannedRestore) -> bool:
-    planned = dry_run.restore.status.plan
-    return not dry_run.problem and planned is not None and planned.quota_left is not None
+def _is_short(plan: RecoveryPlan) -> bool:
+    return bool(quota_warning(plan.restores)) or any(each.exceeds_resource_quota for each in plan.namespaces.values())
 
 
-def _is_short(plan: RestorePlan) -> bool:
-    return bool(quota_warning(plan.dry_runs)) or any(each.exceeds_resource_quota for each in plan.namespaces.values())
-
-
-def _group(plan: RestorePlan, *, is_short: bool) -> list[set[str]]:
+def _group(plan: RecoveryPlan, *, is_short: bool) -> list[set[str]]:
     activity = _activity(plan)
     parts = plan.namespaces.values()
     newest_at = max((each.last_backup.at for each in activity.values()), default=None)
@@ -91,12 +87,12 @@ def _group(plan: RestorePlan, *, is_short: bool) -> list[set[str]]:
 
     waves = defaultdict(set)
     for part in parts:
-        for label in (*part.existing, *part.objects):
+        for label in (*part.running, *part.objects):
             waves[rank(label)].add(label)
     return [waves[each] for each in sorted(waves)]
 
 
-def _activity(plan: RestorePlan) -> Mapping[str, PvcActivity]:
+def _activity(plan: RecoveryPlan) -> Mapping[str, PvcActivity]:
     found: dict[str, PvcActivity] = {}
     for part in plan.namespaces.values():
         found.update(part.activity)

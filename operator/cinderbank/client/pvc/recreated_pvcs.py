@@ -10,11 +10,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from cinderbank.api.view import AnyKind
-from cinderbank.bank.catalog.selector import Point, choose
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.selector import choose
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.restore.choice import as_of_option
+from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.plan import PVC_RECREATED
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
+from cinderbank.client.restore.run_messages import as_of_option
 from cinderbank.errors import Forbidden
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.paths import namespace_path
@@ -23,9 +25,9 @@ from cinderbank.lineage import NAMESPACE_UID_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TA
 
 @dataclass(frozen=True, slots=True)
 class RecreatedPvc:
-    last: Point
+    last: Backup
     """The newest backup of the volume that the PVC had last."""
-    earlier: Point
+    earlier: Backup
     """The newest backup of the volume that it had before."""
 
     def warning(self, label: str) -> RunWarning:
@@ -37,7 +39,7 @@ class RecreatedPvc:
 
 
 def find_recreated_pvc(
-    cluster: Cluster, pvc: tuple[str, str], catalog: Sequence[Point], request: ReserveRequest
+    backend: ClusterBackend, pvc: tuple[str, str], catalog: Sequence[Backup], request: ReserveRequest
 ) -> RecreatedPvc | None:
     """Return None if the name alone decides, or if a person must. `catalog` has the backups of the PVC."""
     if not isinstance(request, AllPvcsRequest) or request.site is None or request.standby == "as-is":
@@ -47,12 +49,12 @@ def find_recreated_pvc(
     rivals = choose(of_site, BackupSelector(tags=tags, as_of=request.as_of)).rivals
     if not _had_the_pvc_in_turn(rivals):
         return None
-    if _may_still_exist(cluster, pvc[0], rivals[0].owner):
+    if _may_still_exist(backend.cluster, pvc[0], rivals[0].owner):
         return None  # nothing was lost but the PVC's data, so the user may well want the earlier volume
     return RecreatedPvc(last=rivals[0], earlier=rivals[1])
 
 
-def _had_the_pvc_in_turn(rivals: Sequence[Point]) -> bool:
+def _had_the_pvc_in_turn(rivals: Sequence[Backup]) -> bool:
     """Return True if one namespace has seen each volume bound to the PVC. Two clusters that share a site name, or a
     cluster that was rebuilt with empty volumes, have other namespaces."""
     owners = {each.owner for each in rivals}

@@ -1,1 +1,1 @@
-"""Plans and starts restores for the CLI and the web UI."""
+"""The five steps that plan and start every restore, for the CLI and the web UI. planner.py lists them."""

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.restore.backend import PlanningBackend
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.time_format import format_time
 
@@ -24,7 +24,7 @@ def advise_pvcs_without_backup(
     for plan in plans:
         if plan.problem and plan.problem.reason == NO_BACKUP:
             finding = plan.problem.message.partition(". Check the bank's location")[0]
-            advised.append(replace(plan, explanation=ObjectProblem(NO_BACKUP, finding, meaning, action)))
+            advised.append(replace(plan, search_problem=ObjectProblem(NO_BACKUP, finding, meaning, action)))
         else:
             advised.append(plan)
     return advised

@@ -15,18 +15,18 @@ from cinderbank.api.bank_status import MAX_DIVERGED_PVCS, DivergedPvc, Divergenc
 from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.view import RecoveryPoint
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.diverged_pvcs import diverged_sides, group_by_pvc
 from cinderbank.bank.catalog.divergence import describe_divergence
 from cinderbank.bank.catalog.listing import READERS
 from cinderbank.bank.catalog.search import keys_around_restores
-from cinderbank.bank.catalog.selector import Point, trim_point
 from cinderbank.bank.catalog.volume_listing import list_site
 from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import PointKey
-from cinderbank.kube.catalog_points import read_recovery_point
+from cinderbank.kube.backup_records import read_recovery_point
 from cinderbank.kube.objects import RECOVERY_POINT, Key
 from cinderbank.kube.paths import kind_path
 from cinderbank.model import truncate_text
@@ -43,7 +43,7 @@ MAX_OLDER_BACKUPS = 10_000
 
 @dataclass(slots=True)
 class _Memory:
-    older: dict[PointKey, Point | None] = field(default_factory=dict)
+    older: dict[PointKey, Backup | None] = field(default_factory=dict)
     """The backups that were read from the bank; None for an unreadable one."""
     catalog_version: object = None
     """The catalog for which `result` is final."""
@@ -75,14 +75,14 @@ class DivergenceFinder:
         memory.catalog_version = catalog_version if is_final else None
         return memory.result
 
-    def _read_catalog(self, key: Key) -> list[Point]:
+    def _read_catalog(self, key: Key) -> list[Backup]:
         listed = self._context.api.list_all(kind_path(RECOVERY_POINT, key.namespace), f"{BANK_LABEL}={key.name}")
         points = (read_recovery_point(each) for each in map(RecoveryPoint, listed) if not each.is_deleting)
-        return [trim_point(each) for each in points if each]
+        return [each.trimmed() for each in points if each]
 
 
 def _read_older_backups(
-    bank: StoredBank, suspects: Mapping[str, Sequence[Point]], cache: dict[PointKey, Point | None]
+    bank: StoredBank, suspects: Mapping[str, Sequence[Backup]], cache: dict[PointKey, Backup | None]
 ) -> bool:
     """Fill `cache` with the backups around the restores of these PVCs, within limits. Return True if it has all."""
     store = bank.within(MAX_READ_SECONDS)
@@ -101,7 +101,7 @@ def _read_older_backups(
     def read(key: PointKey) -> None:
         found = StoredCatalog(bank).look(key, store)
         if isinstance(found, ReadableBackup):
-            cache[key] = trim_point(Point.of(found.about, fingerprint=found.fingerprint))
+            cache[key] = Backup.of(found.about, fingerprint=found.fingerprint).trimmed()
         else:
             cache[key] = None
 
@@ -110,7 +110,7 @@ def _read_older_backups(
     return len(missing) <= MAX_READS_PER_SYNC
 
 
-def _to_status(by_pvc: Mapping[str, Sequence[Point]], names: Iterable[str], site: str) -> DivergenceStatus | None:
+def _to_status(by_pvc: Mapping[str, Sequence[Backup]], names: Iterable[str], site: str) -> DivergenceStatus | None:
     found = []
     for name in names:
         if sides := diverged_sides(by_pvc.get(name, ()), site):

@@ -12,15 +12,18 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import dropwhile
 from typing import Any
 from urllib.parse import quote
 
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy, VolumeRestore, or_empty, raw_json
 from cinderbank.api.volume_backup_policy import PolicyRestore
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER, choose_backups, describe_mixed_runs
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import RunWarning
+from cinderbank.kube.backup_records import read_history
 from cinderbank.kube.client import create_object
 from cinderbank.kube.objects import BACKUP_BANK, PVC, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
@@ -117,7 +120,7 @@ class Populator:
             self._wake(key)
 
     def _see_restore(self, key: Key, restore: VolumeRestore) -> None:
-        pvc = _owner_pvc(key, restore)
+        pvc = populated_pvc(key, restore)
         if pvc is not None and (self._is_tracked(pvc) or restore.status.phase != Phase.COMPLETED):
             self._wake(pvc)
 
@@ -196,19 +199,18 @@ class Populator:
         return [each.namespace_uid for each in visibility.successions] if visibility else []
 
     def _mixed_run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[RunWarning]:
-        """Yield warnings if a consistency group is restored from different runs, as each PVC gets its newest backup."""
-        history, hint = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
-        if history and history[0].group and (names := history[0].missing):
+        """Yield warnings if a consistency group is restored from different runs, as it is beside live PVCs."""
+        hint = "`cinderbank rollback` with all of its PVCs restores one run"
+        history = _history_from_chosen(restore)
+        if history and history[0].run.group and (names := history[0].run.missing):
             yield RunWarning(RUNS_DIFFER, f"the run of this backup lacks {names} of the same consistency group; {hint}")
-        if restore.status.phase != Phase.COMPLETED or not any(each.group for each in history):
+        if restore.status.phase != Phase.COMPLETED or not any(each.run.group for each in history):
             return
-        others = map(VolumeRestore, self._context.api.list_all(kind_path(VOLUME_RESTORE, key.namespace)))
-        histories = {
-            pvc.name: found
-            for each in others
-            if DIGEST_ANNOTATION in each.metadata.annotations and (pvc := each.spec.target.persistent_volume_claim)
-            if (found := each.run_history())
-        }
+        histories = {}
+        for other in map(VolumeRestore, self._context.api.list_all(kind_path(VOLUME_RESTORE, key.namespace))):
+            pvc = other.spec.target.persistent_volume_claim
+            if pvc and DIGEST_ANNOTATION in other.metadata.annotations and (found := _history_from_chosen(other)):
+                histories[pvc.name] = found
         for group in choose_backups(histories).groups:
             if key.name in group and (text := describe_mixed_runs({name: histories[name][0] for name in group})):
                 yield RunWarning(RUNS_DIFFER, f"{text}. They form a consistency group; {hint}")
@@ -239,6 +241,11 @@ class Populator:
         metadata = {"namespace": key.namespace, "name": key.name, "uid": key.uid}
         reference = {"apiVersion": "v1", "kind": PVC, "metadata": metadata}
         self._context.events.say(reference, reason, message, warning=warning)
+
+
+def _history_from_chosen(restore: VolumeRestore) -> list[Backup]:
+    chosen_id = restore.status.resolved.backup_id if restore.status.resolved else ""
+    return list(dropwhile(lambda each: each.backup_id != chosen_id, read_history(restore)))
 
 
 def parse_populator_pvc(raw: Mapping[str, Any]) -> PopulatorPvc | None:
@@ -289,7 +296,7 @@ def _request_digest(spec: Raw, hidden_by: Sequence[str]) -> str:
     return trigger_digest(json.dumps(spec, sort_keys=True) + "".join(hidden_by))
 
 
-def _owner_pvc(key: Key, restore: VolumeRestore) -> Key | None:
+def populated_pvc(key: Key, restore: VolumeRestore) -> Key | None:
     """Return the PVC for which the populator has created this restore; None for any other restore."""
     owners = raw_json(restore.metadata).get("ownerReferences") or ()
     name = next((each["name"] for each in owners if (each["kind"], each["uid"]) == (PVC, key.name)), None)
@@ -315,7 +322,7 @@ def _restore_facts(pvc: Key, restore: VolumeRestore) -> PopulatorRestore:
         content = f"the data of {format_time(backup.snapshot_at)}: backup {backup.backup_id} of site {backup.site}"
     return PopulatorRestore(
         name=metadata.name,
-        is_ours=_owner_pvc(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,
+        is_ours=populated_pvc(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,
         asked=metadata.annotations.get(DIGEST_ANNOTATION, ""),
         attempt=int(attempt) if attempt.isdecimal() and len(attempt) < 10 else 1,
         persistent_volume=intents.persistent_volume_name(metadata.uid),

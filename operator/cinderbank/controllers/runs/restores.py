@@ -19,6 +19,8 @@ from cinderbank.api.volume_restore import (
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import unrestricted
+from cinderbank.controllers.pvc.group_choice import GroupBank
+from cinderbank.controllers.pvc.populator import populated_pvc
 from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.reconciler import RunReconciler, identity_of
 from cinderbank.controllers.runs.resting_restores import RestingRestores
@@ -28,6 +30,7 @@ from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, NamedBackup, VolumeId
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
+from cinderbank.ports.bank import Bank
 from cinderbank.restore.pvc.rollback import MAX_PVC_POLL_SECONDS, WAITING_FOR_PVC
 from cinderbank.restore.pvc_state import UndoSource
 from cinderbank.restore.reconcile import RESTORE
@@ -92,7 +95,11 @@ class RestoreReconciler(RunReconciler):
     ) -> ReconcileContext:
         base = cast(RestoreContext, super()._open_context(key, raw, spec, bank_name, records, memory))
         seen_at = self._seen_at.setdefault(key.uid, {})
-        cloud, _ = self._clients.get(key)
+        cloud, bank = self._clients.get(key)
+        if bank and (pvc := populated_pvc(key, VolumeRestore(raw))):
+            base = replace(
+                base, bank=cast(Bank, GroupBank(bank.bank, self._context.api, key.namespace, pvc.name, spec))
+            )
         return replace(
             base,
             standbys=KubeStandbys(self._context, key, spec, bank_name, base.project, seen_at),

@@ -13,14 +13,23 @@ from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
-from cinderbank.bank.catalog.selector import Point, choose
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.selector import choose
 from cinderbank.bank.data.difference import bytes_to_fetch
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.error_status import NOT_RECONCILED
 from cinderbank.controllers.runs.unavailable_bank import UnavailableBank
 from cinderbank.errors import CinderbankError, Permanent, SourceGone, format_names
-from cinderbank.facts import BackupId, BackupSelector, RunBackup, SelectedBackup, Selection, SelectionFailure, VolumeId
+from cinderbank.facts import (
+    BackupId,
+    BackupSelector,
+    HistoryEntry,
+    SelectedBackup,
+    Selection,
+    SelectionFailure,
+    VolumeId,
+)
 from cinderbank.kube.objects import VOLUME_STANDBY, Key
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.standby_backups import recovery_points, standbys_of
@@ -144,13 +153,13 @@ class StandbyBank(UnavailableBank):
     def select(self, selector: BackupSelector) -> Selection:
         found = recovery_points(self.context.api, self.namespace, self.bank_name)
         of_site = (each for each in found if selector.site in (None, each.site))
-        points = (Point.of(each) for each in of_site if selector.volume_id in (None, each.volume_id))
+        points = (Backup.of(each) for each in of_site if selector.volume_id in (None, each.volume_id))
         if (point := choose(points, selector).chosen) is None:
             return SelectionFailure(UNAVAILABLE, self._missing_message("exactly one matching backup"))
         message, history = "the recovery point of the standby is used", tuple(self._incomplete_run(point))
         return SelectedBackup(point.key.backup_id, point.key.site, point.at, message, history=history[:1] or None)
 
-    def _incomplete_run(self, point: Point) -> Iterator[RunBackup]:
+    def _incomplete_run(self, point: Backup) -> Iterator[HistoryEntry]:
         """Yield the backup if its consistency group is split, because a member was handed over with another run."""
         for standby in standbys_of(self.context.api, self.namespace, self.bank_name):
             entries = standby.status.volumes
@@ -158,7 +167,7 @@ class StandbyBank(UnavailableBank):
             for _, group, own in (each for each in held if each[2].backup_id == point.key.backup_id):
                 apart = [it.source for it, run, other in held if it.handover and run == group and other.run != own.run]
                 if apart:
-                    yield RunBackup(*point.key, point.at, own.run, own.run, group=group, missing=format_names(apart))
+                    yield HistoryEntry(*point.key, point.at, own.run, own.run, group=group, missing=format_names(apart))
 
     def _missing_message(self, what: str) -> str:
         return (

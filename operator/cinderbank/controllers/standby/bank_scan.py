@@ -12,11 +12,10 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.catalog.backup import Backup, lineage_metadata
 from cinderbank.bank.catalog.retirement import activity_of_pvcs
 from cinderbank.bank.catalog.run_choice import choose_backups
 from cinderbank.bank.catalog.run_history import HistoryReader
-from cinderbank.bank.catalog.run_members import RunMember
-from cinderbank.bank.catalog.selector import Point, lineage_metadata
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_HISTORY, PointKey
@@ -34,7 +33,7 @@ class BankScanner:
     """Caches the manifests for one VolumeStandby and one version of its BackupBank."""
 
     def __init__(self) -> None:
-        self._read: dict[PointKey, tuple[BackupDescription, RunMember] | UnreadableBackup | None] = {}
+        self._read: dict[PointKey, tuple[BackupDescription, Backup] | UnreadableBackup | None] = {}
 
     def scan(
         self,
@@ -51,20 +50,21 @@ class BankScanner:
         site = volume_listing.list_site(store, spec.site, now)
         used, by_id = set[PointKey](), dict[str, BackupDescription]()
 
-        def read_backups(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, RunMember]]:
+        def read_backups(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, Backup]]:
             for key in keys:
                 used.add(key)
                 if key not in self._read:
                     it = catalog.look(key, store)
                     self._read[key] = (
-                        (_trim(it.about), RunMember.of(it.about)) if isinstance(it, ReadableBackup) else it
+                        (_trim(it.about), Backup.of(it.about).trimmed()) if isinstance(it, ReadableBackup) else it
                     )
                 if isinstance(found := self._read[key], tuple):
                     by_id[key.backup_id] = found[0]
                     yield found
 
-        def undamaged_backups(keys: Iterable[PointKey]) -> Iterator[RunMember]:
-            return (member for _, member in read_backups(it for it in keys if (it.site, it.backup_id) not in damaged))
+        def undamaged_backups(keys: Iterable[PointKey]) -> Iterator[Backup]:
+            undamaged = (it for it in keys if (it.site, it.backup_id) not in damaged)
+            return (backup.seen_at(now) for _, backup in read_backups(undamaged))
 
         def matching_keys(source: str, keys: Iterable[PointKey]) -> Iterator[PointKey]:
             for each in undamaged_backups(keys):
@@ -87,7 +87,7 @@ class BankScanner:
         reader = HistoryReader(lambda _: site, undamaged_backups)
         histories = {source: reader.history(matching_keys(source, keys)) for source, keys in sources.items()}
         self._read, choice = {key: self._read[key] for key in used}, choose_backups(histories)
-        activity = activity_of_pvcs(map(Point.of, by_id.values()))
+        activity = activity_of_pvcs(map(Backup.of, by_id.values()))
         retired = frozenset("/".join(pvc) for pvc, each in activity.items() if each.is_retired)
         return BankScan(
             bank_id,

@@ -8,10 +8,10 @@ from cinderbank import lineage
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.bank.catalog import selector
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.restore import servers
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import back_up, bank_on, sample
+from tests.fakes.server_sets import choose_server_set
 from tests.unit.bank.catalog.test_search import BY_NAME, KEK, LATER, add, backup_id, chosen, minute, none, volume_of
 from tests.unit.bank.catalog.test_selector import BY_CLAIM, CSI, DAY, TAGS, A, B, C, bank_with, of, restored
 from tests.unit.cli.restore.test_newer_backups import site  # noqa: F401  a fixture
@@ -32,8 +32,8 @@ def at(place, volume, contents, marks=(), name="db", tags=TAGS):
 
 
 def server_in(store, **wanted):
-    members = servers.members_of(from_bank.sample_bank(bank_on(store, now=lambda: LATER), 100, None)[0])
-    return servers.choose_server_set(members, "db", BackupSelector(**wanted))[0].members[0].backup_id
+    members = from_bank.sample_bank(bank_on(store, now=lambda: LATER), 100, None)[0]
+    return choose_server_set(members, "db", BackupSelector(**wanted))[0].members[0].backup_id
 
 
 def refusals(store):

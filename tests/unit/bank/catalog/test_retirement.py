@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 
 from cinderbank import lineage
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.retirement import activity_of_pvcs
-from cinderbank.bank.catalog.selector import Point
 from cinderbank.facts import PointKey
 from tests.tables import for_each_row
 
@@ -23,7 +23,7 @@ def run(day, pvcs, size=None, policy="daily", site="a", repeats=None, metadata=N
         **(tags or {}),
     }
     return [
-        Point(
+        Backup(
             key=PointKey(site, f"{day}{pvc}", pvc),
             at=at,
             name=pvc,

@@ -9,10 +9,11 @@ import pytest
 from cinderbank import lineage
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank import layout
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
-from cinderbank.bank.catalog.run_members import RunMember
+from cinderbank.bank.catalog.search import VolumeHistory
 from cinderbank.controllers.standby.bank_scan import BankScanner
-from cinderbank.facts import BackupSelector, SelectedBackup
+from cinderbank.facts import BackupSelector
 from cinderbank.policy.restorable import BankedBackup, restorable_points
 from tests.fakes.backups import NOW, bank_on
 from tests.fakes.object_store import MemoryStore
@@ -82,8 +83,8 @@ class Bank:
         return choose_backups(self.histories(names, **wanted), mode)
 
     def histories(self, names, **wanted):
-        found = {it: self.bank.select(BackupSelector(volume_name=it, with_history=True, **wanted)) for it in names}
-        return {name: each.history for name, each in found.items() if isinstance(each, SelectedBackup)}
+        found = {it: self.bank.history(BackupSelector(volume_name=it, **wanted)) for it in names}
+        return {name: each.backups for name, each in found.items() if isinstance(each, VolumeHistory)}
 
     def shown(self, choice):
         """The day of each volume's backup, and a question mark if the user has to choose."""
@@ -213,12 +214,12 @@ def test_a_group_needs_no_consent_within_the_objective(objective_days, expected)
 @pytest.mark.parametrize("case", CASES)
 def test_the_operator_predicts_the_choice_without_the_bank(case):
     bank = Bank(CASES[case][0])
-    members = [RunMember.of(bank.bank.find(each, "site-a")) for each in bank.days]
-    points = restorable_points(BankedBackup(each, "", each.snapshot_at) for each in members)
+    members = [Backup.of(bank.bank.find(each, "site-a")) for each in bank.days]
+    points = restorable_points(BankedBackup(each, each.at) for each in members)
     choice = bank.choose({each.name for each in members})
     asks = {name for each in choice.held_back if each.needs_consent for name in each.names}
     assert {volume: (each.at, each.refused_after is not None) for volume, each in points.items()} == {
-        each.volume_id: (each.snapshot_at, name in asks) for name, each in choice.backups.items()
+        each.volume_id: (each.at, name in asks) for name, each in choice.backups.items()
     }
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing, search, volume_listing
-from cinderbank.bank.catalog.selector import DAMAGED
+from cinderbank.bank.catalog.backup import DAMAGED
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry

@@ -206,7 +206,7 @@ def test_a_plain_backup_in_an_encrypted_bank_is_named():
 def test_only_replaced_volumes_count_as_superseded():
     store = bank_with(of(A, [10], CSI), INTO_CLAIM, of(C, [40]))
     rows, _ = from_bank.sample_bank(bank_on(store, now=lambda: LATER), 9, None)
-    found = selector.superseded_warnings(each.point for each in rows)
+    found = selector.superseded_warnings(rows)
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
 

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.verify.store_check import register_writer
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.prune_owners import PruneContext, prune_refusals
@@ -132,7 +132,7 @@ def test_the_default_limit_follows_a_weekly_prune_but_not_an_old_deletion(delete
     times = (now - timedelta(days=day, hours=1) for day in range(60))
     keys = ((PointKey(SITE, layout.ulid(int(at.timestamp() * 1000) << 80), VOLUME), at) for at in times)
     last_at = None if deleted_days_ago is None else now - timedelta(days=deleted_days_ago)
-    assert default_delete_limit([from_bank.BackupRow(Point(key=key, at=at)) for key, at in keys], last_at) == limit
+    assert default_delete_limit([Backup(key=key, at=at) for key, at in keys], last_at) == limit
 
 
 def test_it_says_when_it_falls_behind(made, run, s3):

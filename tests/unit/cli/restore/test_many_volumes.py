@@ -12,8 +12,8 @@ import pytest
 
 from cinderbank.client import cluster as module
 from cinderbank.client.catalog.from_cluster import catalog_warnings
+from cinderbank.client.catalog.operator_source import volumes_in_catalog
 from cinderbank.client.cluster import Cluster, new_object
-from cinderbank.client.restore.dry_run import volumes_in_catalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import object_path

@@ -10,14 +10,18 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.catalog.from_cluster import find_in_other_banks
+from cinderbank.client.catalog.operator_source import volumes_in_catalog
+from cinderbank.client.catalog.source import Lookup, lost_warnings
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.restore.dry_run import PlannedRestore, volumes_in_catalog, with_lost_warnings
+from cinderbank.client.dry_runs import read_check
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, PointKey
+from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
 from tests.crash.simulation import RestoreSimulation, run
@@ -86,9 +90,12 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
         "cloudCredentialsRef": {"secretName": "s", "cloudName": "c"},
     }
     status = {"resolved": resolved, "source": {"volumeID": A, "name": "db"}, "plan": {"sizeGiB": 1}}
-    lost = Point(key=PointKey("a", backup_id(5), A), at=minute(5), name="db", fault="one is gone")
+    lost = Backup(key=PointKey("a", backup_id(5), A), at=minute(5), name="db", fault="one is gone")
     others = [replace(lost, at=minute(-DAY)), replace(lost, key=PointKey("a", backup_id(6), B), name="web")]
-    pinned = with_lost_warnings(PlannedRestore("db", {"spec": spec, "status": status}), [lost, *others]).body["spec"]
+    planned = PlannedRestore("db", spec).with_check(
+        read_check({"kind": "VolumeRestore", "metadata": {}, "spec": spec, "status": status})
+    )
+    pinned = planned.noting(lost_warnings(Lookup(spec, planned.backup), [lost, *others])).body["spec"]
     warnings = VolumeRestoreSpec.read(pinned, "spec").to_request(backup_id(0), "main").warnings
     memory = run(RestoreSimulation(warnings=warnings)).stored.record.memory
     assert len(warnings) == 2 and memory.resolved.warnings == warnings
@@ -118,8 +125,8 @@ def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, name
         Cluster(kube, "team"), "main", BackupSelector(as_of=samples.NOW - timedelta(hours=hours))
     )
     spec = {"source": {"bank": {"selector": {"volumeName": "db"}}}}
-    status = {"resolved": {"site": "paris", "snapshotTime": samples.ago(9)}}
-    warnings = with_lost_warnings(PlannedRestore("db", {"spec": spec, "status": status}), elsewhere).warnings
+    newest = backup_of(samples.backup("db", 9))
+    warnings = [each.message for each in lost_warnings(Lookup(spec, newest), elsewhere)]
     for warning, age in zip(warnings, named, strict=True):
         assert samples.backup_id("db", age) in warning and "add --bank new" in warning
 

@@ -11,32 +11,40 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.servers import ServerRestore
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.catalog.operator_source import OperatorSource
+from cinderbank.client.catalog.source import Lookup
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.servers import ServerMember, choose_server_set
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.ports.bank import UnreadableBackup
 from tests.fakes.clock import START
+from tests.fakes.kube import FakeKube
+from tests.fakes.server_sets import choose_server_set
+from tests.ui import samples
 
 ROOT, DATA = AttachedVolume(volume_id="root", boot=True), AttachedVolume(volume_id="data", device="/dev/vdb")
 
 
-def run(day: int, backed_up: str = "data root", **changes: Any) -> list[ServerMember]:
+def run(day: int, backed_up: str = "data root", **changes: Any) -> list[Backup]:
     """The backups of one day. Their snapshots are a second apart."""
     server = ServerDescription(**{"id": "s1", "name": "db", "set_id": f"day-{day}", "volumes": (ROOT, DATA)} | changes)
     return [
-        ServerMember("a", f"{each}-{day}", each, START + timedelta(day, second), {TOGETHER_TAG: "true"}, server)
+        Backup(
+            key=PointKey("a", f"{each}-{day}", each),
+            at=START + timedelta(day, second),
+            tags={TOGETHER_TAG: "true"},
+            server=server.to_text(),
+        )
         for second, each in enumerate(backed_up.split())
     ]
 
 
-def chosen(
-    members: list[ServerMember], name: str = "db", *, incomplete: bool = False, **wanted: Any
-) -> tuple[str, str]:
+def chosen(members: list[Backup], name: str = "db", *, incomplete: bool = False, **wanted: Any) -> tuple[str, str]:
     found, warnings = choose_server_set(members, name, BackupSelector(**wanted), incomplete=incomplete)
     return " ".join(each.backup_id for each in found.members), " ".join(warnings)
 
@@ -49,8 +57,10 @@ def test_a_time_between_two_snapshots_does_not_mix_sets() -> None:
     assert chosen(run(1) + run(2), as_of=START + timedelta(2)) == ("root-1 data-1", "")
 
 
-@pytest.mark.parametrize("data", [[], [replace(run(2)[0], damaged=True)], [replace(run(2)[0], site="b")]])
-def test_an_incomplete_set_is_only_taken_on_request(data: list[ServerMember]) -> None:
+@pytest.mark.parametrize(
+    "data", [[], [replace(run(2)[0], fault="damaged")], [replace(run(2)[0], key=PointKey("b", "data-2", "data"))]]
+)
+def test_an_incomplete_set_is_only_taken_on_request(data: list[Backup]) -> None:
     newest = run(2, "root") + data
     with pytest.raises(InvalidSpec, match="no good backup of data /dev/vdb; --allow-incomplete"):
         chosen(newest, site="a")
@@ -126,7 +136,7 @@ def test_a_name_is_followed_to_the_restored_server():
 
 def test_a_damaged_rest_of_the_old_server_does_not_make_its_name_ambiguous():
     [rest] = run(1, "data")
-    assert chosen([replace(rest, damaged=True), *restored_run(3, 2)])[0] == "root2-3 data2-3"
+    assert chosen([replace(rest, fault="damaged"), *restored_run(3, 2)])[0] == "root2-3 data2-3"
 
 
 def test_a_copy_of_a_server_does_not_take_its_name():
@@ -140,7 +150,7 @@ def test_a_restored_server_with_another_name_is_mentioned():
 
 
 def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
-    single = Point(key=PointKey("a", "alone", "data"), at=START + timedelta(2))
+    single = Backup(key=PointKey("a", "alone", "data"), at=START + timedelta(2))
     _, [warning] = choose_server_set(run(1), "db", BackupSelector(), among=[single])
     assert "backup alone" in warning and "not part of a set" in warning
     locked = replace(single, unreadable=UnreadableBackup("BankKeyWrong", "configure key 12"))
@@ -150,11 +160,18 @@ def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
 
 
 def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
-    servers = ServerRestore(ServerRequest(server=["db"]), run(1), None)
-    resolved = {"backupID": "root-2", "snapshotTime": (START + timedelta(2)).isoformat()}
-    status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
-    servers.compare_with_bank(lambda _: PlannedRestore("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))
-    [warning] = servers.noted(PlannedRestore("data-1", {})).warnings
+    def check(specs):
+        return {label: RestoreCheck(spec=spec, cloud="", backup=run(2)[1]) for label, spec in specs.items()}
+
+    bank = samples.bank()
+    source = OperatorSource(
+        cluster=Cluster(FakeKube(), "team"),
+        read_bank=lambda: bank,
+        check=check,
+        wanted=BackupSelector(),
+        syncs_catalog=False,
+    )
+    [warning] = (each.message for each in source.unlisted({"db": Lookup({}, run(1)[1])})["db"].warnings)
     assert "backup root-2" in warning and "the catalog does not have it" in warning
 
 
@@ -176,7 +193,7 @@ def test_a_server_without_a_set_is_told_by_the_backups_of_its_volumes():
     def alone(volume, day, device, boot):
         tags = {lineage.SERVER_ID_TAG: "s1", lineage.SERVER_NAME_TAG: "db"}
         tags |= {lineage.SERVER_DEVICE_TAG: device, lineage.SERVER_BOOT_TAG: boot}
-        return Point(key=PointKey("a", f"{volume}-{day}", volume), at=START + timedelta(day), tags=tags)
+        return Backup(key=PointKey("a", f"{volume}-{day}", volume), at=START + timedelta(day), tags=tags)
 
     among = [
         alone("root", 1, "/dev/vda", "true"),

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from cinderbank import lineage
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.move.direction import Ancestry, why_not_replaceable
 from cinderbank.facts import PointKey
 
@@ -46,7 +46,7 @@ CASES = {
 @pytest.mark.parametrize(("restores", "snapshot_hour", "backups", "expected"), CASES.values(), ids=CASES)
 def test_whether_the_target_may_be_replaced(restores, snapshot_hour, backups, expected):
     ancestry = Ancestry(
-        Point(key=PointKey("a", str(hour), "target"), at=at(hour + 0.0001), fingerprint=it)
+        Backup(key=PointKey("a", str(hour), "target"), at=at(hour + 0.0001), fingerprint=it)
         for hour, it in backups.items()
     )
     for volume, (parent, origin, hour) in restores.items():

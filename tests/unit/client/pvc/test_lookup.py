@@ -5,11 +5,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from cinderbank import lineage
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli import main
+from cinderbank.client.dry_runs import read_check
 from cinderbank.client.pvc.disaster_recovery import find_bank_pvcs, pvcs_never_seen_bound, with_source_warnings
 from cinderbank.client.pvc.lookup import pvcs_of_stateful_set, require_template_size
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.retry import retry_spec
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
@@ -28,7 +29,9 @@ def planned(claim, second, run, site="a"):
         "resolved": {"site": site, "backupID": f"{claim}@{second}", "snapshotTime": at},
         "plan": {"run": run},
     }
-    return PlannedRestore(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
+    return PlannedRestore(claim, {}).with_check(
+        read_check({"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
+    )
 
 
 def test_a_run_is_known_by_the_bank_alone():
@@ -77,7 +80,7 @@ def test_a_template_that_asks_for_more_than_the_restored_volume_is_refused():
 
 def point(volume, claim="", **more):
     tags = dict(zip((lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG), claim.split("/"), strict=False))
-    return Point(key=PointKey("a", f"of-{volume}", volume), at=START, tags=tags if claim else {}, **more)
+    return Backup(key=PointKey("a", f"of-{volume}", volume), at=START, tags=tags if claim else {}, **more)
 
 
 def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
@@ -92,7 +95,7 @@ def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
 def test_a_retained_volume_alone_does_not_prove_its_claim():
     def retained(name):
         metadata = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: name}
-        return Point(key=PointKey("a", "1", name), at=START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
+        return Backup(key=PointKey("a", "1", name), at=START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
 
     assert pvcs_never_seen_bound([retained("gone"), retained("data"), point("2", "shop/data"), point("3")]) == {
         ("shop", "gone")

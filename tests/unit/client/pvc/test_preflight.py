@@ -24,7 +24,7 @@ def warnings_of(old_type="ssd", volumes=1, defaults=None, may_use_standbys=False
     back_up(store, sample("t"))
     preflight = Preflight.of_cinder(FakeCinder(cloud), defaults, may_use_standbys=may_use_standbys)
     spec = pvc_spec(UserRestoreRequest(**options), "cluster", {"clusterBank": "cluster"}, ("team", "data"))
-    plan = preflight.check(
+    plan = preflight.plan(
         bank_on(store), replace(describe(sample("t")), volume_type=old_type, availability_zone=old_zone), spec
     )
     return [each.reason for each in plan.warnings]

@@ -1,4 +1,4 @@
-"""Finds the set of backups from which a server is restored."""
+"""Finds the sets of servers among backups, and the server that a name means. `choose_backups` chooses among its sets."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from datetime import datetime, timedelta
 from cinderbank.api.recovery_point import sanitize_text
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.bank.catalog import divergence, name_resolution, selector
-from cinderbank.bank.catalog.membership import ExpectedVolumes, is_complete
-from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog import from_bank
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
+from cinderbank.bank.catalog.runs import ExpectedVolumes, Run, is_complete, server_group
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupSelector, RunWarning
+from cinderbank.facts import BackupSelector, RunWarning, VolumeId
 from cinderbank.lineage import (
     CONSISTENT_TAG,
     RESTORED_FROM,
@@ -30,46 +30,45 @@ from cinderbank.lineage import (
 )
 from cinderbank.time_format import format_time
 
-MAX_SERVER_MANIFESTS = 10_000
 MAX_SET_LAG = timedelta(days=1)
 """A server whose newest set is further behind those of other servers has probably been deleted."""
 
 
 @dataclass(frozen=True, slots=True)
-class ServerMember:
-    """The backup of one volume of a server. `metadata` is that of the volume."""
-
-    site: str
-    backup_id: str
-    volume_id: str
-    snapshot_at: datetime
-    tags: Mapping[str, str]
-    server: ServerDescription
-    damaged: bool = False
-    metadata: Mapping[str, str] = field(default_factory=dict)
-    bootable: bool = True
-    fingerprint: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class ServerSet:
-    """The backups of one server that were made together."""
+    """The backups of one server that were made together. It is a run whose expected volumes are those of the server."""
 
-    site: str
     server: ServerDescription
-    snapshot_at: datetime
-    """Time of the last snapshot."""
-    members: tuple[ServerMember, ...]
+    last: Backup
+    """The backup with the last snapshot. Its `run` is this set."""
+    members: tuple[Backup, ...]
     """In the order of the server's volumes, without damaged ones."""
-    missing: tuple[AttachedVolume, ...]
     of_choice: tuple[RunWarning, ...] = ()
     """The warnings about what was skipped when this set was chosen."""
     lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The metadata of each volume that has a backup in this set, even a damaged one."""
 
     @property
+    def site(self) -> str:
+        return self.last.site
+
+    @property
+    def snapshot_at(self) -> datetime:
+        return self.last.at
+
+    @property
+    def rank(self) -> tuple[bool, datetime]:
+        """Greater is newer; see `Backup.rank`."""
+        return self.last.rank[:2]
+
+    @property
     def is_complete(self) -> bool:
-        return is_complete(_expected_volumes(self.server), (each.volume_id for each in self.members))
+        return self.last.run.is_complete
+
+    @property
+    def missing(self) -> tuple[AttachedVolume, ...]:
+        present = {each.volume_id for each in self.members}
+        return tuple(each for each in self.server.volumes if not each.excluded and each.volume_id not in present)
 
     @property
     def gap(self) -> str:
@@ -82,7 +81,7 @@ class ServerSet:
 
     def describe_root_disk(self) -> str:
         """Say how far apart the root disk and the data volumes were taken. Empty unless the set has both."""
-        times = {each.volume_id: each.snapshot_at for each in self.members}
+        times: dict[str, datetime] = {each.volume_id: each.at for each in self.members}
         if not (began_at := times.pop(root_disk_id(self.server.id), None)) or not times:
             return ""
         first = min(times.values())
@@ -116,39 +115,25 @@ class ServerSet:
             yield "a hook failed, so the data may only be crash-consistent"
 
 
-def choose_server_set(
-    members: Iterable[ServerMember],
-    name: str,
-    wanted: BackupSelector,
-    *,
-    incomplete: bool = False,
-    among: Sequence[Point] = (),
-) -> tuple[ServerSet, list[str]]:
-    """Return the newest complete set of the server with this name or id, and warnings. With `incomplete` the newest
-    set, whatever it lacks. Of `wanted` it uses site, tags and as_of. `among` are all backups, also those without a
-    server. Raises SourceGone, InvalidSpec, also if a key would open a newer backup."""
-    found = choose_among_sets(matching_sets(members, wanted), name, wanted, incomplete=incomplete, among=among)
-    return found, [*(each.message for each in found.of_choice), *found.warnings()]
-
-
-def matching_sets(members: Iterable[ServerMember], wanted: BackupSelector) -> list[ServerSet]:
+def matching_sets(backups: Iterable[Backup], wanted: BackupSelector) -> list[ServerSet]:
     """Return the sets with the wanted site and tags, of any time."""
-    matching = (
-        each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
-    )
-    return list(_group_into_sets(matching))
+    of_servers = (each for each in backups if each.server and not each.unreadable)
+    of_site = (each for each in of_servers if wanted.site in (None, each.site))
+    return list(_group_into_sets(each for each in of_site if wanted.tags.items() <= each.tags.items()))
 
 
 def choose_among_sets(
-    all_sets: Sequence[ServerSet], name: str, wanted: BackupSelector, *, incomplete: bool, among: Sequence[Point]
+    all_sets: Sequence[ServerSet], name: str, wanted: BackupSelector, *, incomplete: bool, among: Sequence[Backup]
 ) -> ServerSet:
-    """Like `choose_server_set`, for the result of `matching_sets`."""
+    """Return the newest complete set of the server with this name or ID. With `incomplete` the newest set, whatever it
+    lacks. `all_sets` is the result of `matching_sets`, and `among` are all backups, also those without a server. Raises
+    SourceGone, InvalidSpec, also if a key would open a newer backup."""
     among = [each for each in among if wanted.site in (None, each.key.site) and selector.is_in_time(each, wanted)]
     sets = [each for each in all_sets if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
     late = _late_set_hints(all_sets, name, wanted.as_of)
     if not any(is_called(each.server, name) for each in sets):
         raise _no_match_error(name, sets, among, wanted, late)
-    sets.sort(key=lambda each: each.snapshot_at, reverse=True)
+    sets.sort(key=lambda each: each.rank, reverse=True)
     sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
         sets_of[each.site, each.server.id].append(each)
@@ -160,7 +145,7 @@ def choose_among_sets(
     tried: list[ServerSet] = []
     while namesake := name_resolution.current_namesake(remaining):
         own = sets_of[namesake.site, namesake.id]
-        if found := _newest_set(own, allows_incomplete=incomplete):
+        if found := _choose_set(own, allows_incomplete=incomplete):
             newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
             warnings = selector.limit_warnings(
                 (
@@ -183,12 +168,14 @@ def choose_among_sets(
     )
 
 
-def _newest_set(newest_first: Sequence[ServerSet], *, allows_incomplete: bool) -> ServerSet | None:
-    """Return the newest complete set, however old: a server may not start without one of its disks."""
-    for each in newest_first:
-        if each.members and (each.is_complete or allows_incomplete):
-            return each
-    return None
+def _choose_set(newest_first: Sequence[ServerSet], *, allows_incomplete: bool) -> ServerSet | None:
+    """A server is a consistency group, because it may not start without one of its disks."""
+    usable = {each.last.key: each for each in newest_first if each.members}
+    if not usable:
+        return None
+    mode = RunChoiceMode.MIXED if allows_incomplete else RunChoiceMode.GROUPS
+    chosen = choose_backups({"server": [each.last for each in usable.values()]}, mode).backups.get("server")
+    return usable[chosen.key] if chosen else None
 
 
 def is_called(server: ServerDescription, name: str) -> bool:
@@ -221,8 +208,8 @@ def _former_holders(
     def has_taken_name(new: name_resolution.Namesake, old: name_resolution.Namesake) -> bool:
         if name_resolution.are_related(new, old) or name_resolution.are_apart(new, old):
             return False
-        new_times = [each.snapshot_at for each in sets_of[new.site, new.id] if each.server.name == name]
-        old_times = [each.snapshot_at for each in sets_of[old.site, old.id] if each.server.name == name]
+        new_times = _trusted_times([each for each in sets_of[new.site, new.id] if each.server.name == name])
+        old_times = _trusted_times([each for each in sets_of[old.site, old.id] if each.server.name == name])
         if not new_times or not old_times:
             return False
         # Of two that had the name at once, the one whose backups have ended may be the one that the user has lost.
@@ -233,6 +220,11 @@ def _former_holders(
         return any(has_taken_name(new, old) for new in namesakes)
 
     return list(filter(has_lost_name, namesakes))
+
+
+def _trusted_times(sets: Sequence[ServerSet]) -> list[datetime]:
+    """Return the times of the sets, without those in the future if there are others."""
+    return [each.snapshot_at for each in sets if not each.last.is_future] or [each.snapshot_at for each in sets]
 
 
 def _former_holder_warnings(name: str, former: Sequence[name_resolution.Namesake]) -> Iterator[RunWarning]:
@@ -250,17 +242,17 @@ def _late_set_hints(sets: Iterable[ServerSet], name: str, as_of: datetime | None
     hours after the snapshots of its set."""
     if as_of is None:
         return {}
-    hints = {}
+    hints: dict[str, str] = {}
     for each in sets:
         if each.is_complete and is_called(each.server, name):
             for member in each.members:
-                if member.snapshot_at <= as_of < each.snapshot_at:
+                if member.at <= as_of < each.snapshot_at:
                     hints[member.backup_id] = f"its set is complete only with --as-of {each.snapshot_at.isoformat()}"
     return hints
 
 
 def _no_match_error(
-    name: str, sets: Iterable[ServerSet], among: Sequence[Point], wanted: BackupSelector, late: Mapping[str, str]
+    name: str, sets: Iterable[ServerSet], among: Sequence[Backup], wanted: BackupSelector, late: Mapping[str, str]
 ) -> InvalidSpec | SourceGone:
     if locked := next((each.unreadable for each in among if each.is_locked), None):
         return InvalidSpec(f"no readable backup of a server {name!r} matches: {locked.message}", reason=locked.reason)
@@ -286,7 +278,7 @@ def _ambiguous_name_error(name: str, namesakes: Sequence[name_resolution.Namesak
     return InvalidSpec(message)
 
 
-def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
+def _describe_single_backups(name: str, among: Iterable[Backup], wanted: BackupSelector) -> str:
     """Return a message with the newest good backup of each volume of a server that has no set, or "" if none."""
     ours = (each for each in among if name in (each.tags.get(SERVER_NAME_TAG), each.tags.get(SERVER_ID_TAG)))
     volumes = selector.group_by_volume(each for each in ours if not each.problem and selector.has_tags(each, wanted))
@@ -308,9 +300,7 @@ def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSe
 def to_namesake(own: Sequence[ServerSet]) -> name_resolution.Namesake:
     """Describe a server for name resolution from its sets, newest first. The oldest shows what it was created from."""
     first = own[-1]
-    found = name_resolution.build_namesake(
-        first.site, first.server.id, [each.snapshot_at for each in own], first.lineage
-    )
+    found = name_resolution.build_namesake(first.site, first.server.id, _trusted_times(own), first.lineage)
     origins: set[str] = set()
     owners: list[str | None] = []
     states = []
@@ -354,13 +344,15 @@ def _skipped_set_warning(newer: ServerSet, found: ServerSet) -> RunWarning:
         f"server {found.server.id} has replaced {newer.server.id}, with a set of {format_time(newer.snapshot_at)}"
     )
     reason = f"{newer.gap}; --allow-incomplete selects it" if newer.missing else replaced
+    if newer.last.is_future:
+        reason = f"the set of {format_time(newer.snapshot_at)} is skipped, because its time is in the future"
     return RunWarning(selector.NEWER_SKIPPED, f"this is not its newest set: {reason}")
 
 
 def _skip_warnings(
     found: ServerSet,
     newer: Sequence[ServerSet],
-    among: Sequence[Point],
+    among: Sequence[Backup],
     wanted: BackupSelector,
     reasons: Mapping[str, str],
 ) -> list[RunWarning]:
@@ -392,51 +384,40 @@ def _skip_warnings(
     )
 
 
-def _group_into_sets(members: Iterable[ServerMember]) -> Iterator[ServerSet]:
+def _group_into_sets(backups: Iterable[Backup]) -> Iterator[ServerSet]:
     # Not grouped by server: a multi-attach volume has one backup in a run, which describes only one of its servers.
-    runs: dict[tuple[str, str], list[ServerMember]] = defaultdict(list)
-    for member in members:
-        runs[member.site, member.server.set_id].append(member)
-    for (site, _), run in runs.items():
+    runs: dict[tuple[str, str], list[Backup]] = defaultdict(list)
+    descriptions: dict[tuple[str, str], list[ServerDescription]] = defaultdict(list)
+    for backup in backups:
+        if server := ServerDescription.from_text(backup.server):
+            runs[backup.site, server.set_id].append(backup)
+            descriptions[backup.site, server.set_id].append(server)
+    for key, run in runs.items():
         by_volume = {each.volume_id: each for each in run}
-        for server in _servers_of(run):
-            present = [by_volume[each.volume_id] for each in server.volumes if each.volume_id in by_volume]
+        not_bootable = {each.volume_id for each in run if not each.bootable}
+        for server in _longest_descriptions(descriptions[key]):
+            present = [by_volume[VolumeId(each.volume_id)] for each in server.volumes if each.volume_id in by_volume]
             if present:
-                yield _make_set(site, server, present)
+                yield make_set(server.with_boot_volume(not_bootable), present)
 
 
-def _servers_of(run: Sequence[ServerMember]) -> list[ServerDescription]:
+def _longest_descriptions(descriptions: Sequence[ServerDescription]) -> Iterable[ServerDescription]:
     """Return one description of each server. They differ if a volume was attached while the backups were created. The
     longest one counts, so that a set without that volume is incomplete."""
-    shortest_first = sorted((each.server for each in run), key=lambda it: (len(it.volumes), it.flavor is not None))
-    longest = {each.id: each for each in shortest_first}
-    not_bootable = {each.volume_id for each in run if not each.bootable}
-    return [each.with_boot_volume(not_bootable) for each in longest.values()]
+    shortest_first = sorted(descriptions, key=lambda each: (len(each.volumes), each.flavor is not None))
+    return {each.id: each for each in shortest_first}.values()
 
 
-def _make_set(site: str, server: ServerDescription, present: Sequence[ServerMember]) -> ServerSet:
-    usable = {each.volume_id: each for each in present if not each.damaged}
-    missing_ids = _expected_volumes(server).missing_from(usable)
-    return ServerSet(
-        site,
-        server,
-        snapshot_at=max(each.snapshot_at for each in present),
-        members=tuple(usable.values()),
-        missing=tuple(each for each in server.volumes if each.volume_id in missing_ids),
-        lineage={each.volume_id: each.metadata for each in present},
-    )
-
-
-def _expected_volumes(server: ServerDescription) -> ExpectedVolumes:
+def make_set(server: ServerDescription, present: Sequence[Backup]) -> ServerSet:
     """A restore of one server needs only its own volumes, even if hooks tie them to others."""
-    return ExpectedVolumes(ids=server.needed_volume_ids)
-
-
-def members_of(listed: Iterable[from_bank.BackupRow]) -> list[ServerMember]:
-    return [
-        ServerMember(
-            *point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint
-        )
-        for point, server, bootable in listed
-        if server and not point.unreadable
-    ]
+    usable = {each.volume_id: each for each in present if not each.fault}
+    run = Run(
+        server.set_id,
+        server.set_id,
+        group=server_group(server.id),
+        server_volumes=server.needed_volume_ids,
+        is_complete=is_complete(ExpectedVolumes(ids=server.needed_volume_ids), usable),
+        members=tuple(usable),
+    )
+    last = replace(max(present, key=lambda each: each.at), run=run)
+    return ServerSet(server, last, tuple(usable.values()), lineage={each.volume_id: each.metadata for each in present})

@@ -6,14 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cinderbank.backup.server_metadata import AddressPair, Port, ServerDescription
-from cinderbank.client.restore.server_ports import (
-    PlannedPort,
-    PortOptions,
-    fit_to_any_network,
-    groups_for_nova,
-    wanted_ports,
-)
-from cinderbank.client.restore.servers import ServerSet
+from cinderbank.client.server.ports import PlannedPort, PortOptions, fit_to_any_network, groups_for_nova, wanted_ports
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import format_names
 from cinderbank.facts import ServerFacts
 from cinderbank.openstack.server_creation import NewPort, NewServer

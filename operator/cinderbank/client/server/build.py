@@ -20,8 +20,8 @@ from dataclasses import replace
 
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.client.cluster import POLL_SECONDS
-from cinderbank.client.restore import server_ports
-from cinderbank.client.restore.server_plan import (
+from cinderbank.client.server import ports as server_ports
+from cinderbank.client.server.plan import (
     RESTORED_FROM_KEY,
     ServerOptions,
     ServerPlan,
@@ -29,8 +29,8 @@ from cinderbank.client.restore.server_plan import (
     plan_server,
     restored_from,
 )
-from cinderbank.client.restore.server_ports import PlannedPort
-from cinderbank.client.restore.servers import ServerSet
+from cinderbank.client.server.ports import PlannedPort
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, Unavailable, Unsupported
 from cinderbank.openstack.neutron import Network, OpenStackNeutron, PortFacts, PortSettings
 from cinderbank.openstack.nova import OpenStackNova

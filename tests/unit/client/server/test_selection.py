@@ -1,15 +1,15 @@
 """Which servers, sets and volumes a restore with patterns means."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from cinderbank import lineage
 from cinderbank.backup.server_metadata import AttachedVolume, Flavor, ServerDescription
-from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_bank import BackupRow
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.server_selection import KEEPS_BACKUPS, ServerCatalog
+from cinderbank.client.server.selection import KEEPS_BACKUPS, ServerCatalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import PointKey
 from cinderbank.policy.volume_selection import child_name
@@ -24,7 +24,7 @@ def at(hour):
 
 def single(volume, hour, server=None, site="a", **fields):
     tags = {lineage.SERVER_ID_TAG: server, lineage.SERVER_NAME_TAG: server} if server else {}
-    return [BackupRow(Point(key=PointKey(site, f"{volume}@{hour}", volume), at=at(hour), **{"tags": tags} | fields))]
+    return [Backup(key=PointKey(site, f"{volume}@{hour}", volume), at=at(hour), **{"tags": tags} | fields)]
 
 
 def backup(server, hour, name=None, volumes=None, lacks="", **fields):
@@ -32,7 +32,9 @@ def backup(server, hour, name=None, volumes=None, lacks="", **fields):
     volume_ids = (volumes or server).split()
     disks = [AttachedVolume(volume_id=each, boot=each == volume_ids[0]) for each in volume_ids]
     described = ServerDescription(id=server, name=name or server, set_id=f"h{hour}", volumes=disks)
-    return [single(each, hour, **fields)[0]._replace(server=described) for each in volume_ids if each != lacks]
+    return [
+        replace(single(each, hour, **fields)[0], server=described.to_text()) for each in volume_ids if each != lacks
+    ]
 
 
 def restored(server, hour, source, **fields):
@@ -40,7 +42,7 @@ def restored(server, hour, source, **fields):
 
 
 def catalog(rows, names="*", **options):
-    return ServerCatalog(ServerRequest(server=names.split(), **options), rows, [row.point for row in rows], at(500))
+    return ServerCatalog(ServerRequest(server=names.split(), **options), [each.seen_at(at(500)) for each in rows])
 
 
 def summary(selection):

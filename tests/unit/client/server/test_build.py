@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 
 from cinderbank.client.clouds import open_connection
-from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import ServerOptions, plan_server
+from cinderbank.client.server.build import ServerBuilder
+from cinderbank.client.server.plan import ServerOptions, plan_server
 from cinderbank.openstack.nova import OpenStackNova
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.network_api import OTHER_PROJECT, PAIRS, SECURITY, named, refusal

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
-from cinderbank.client.restore.project_state import ProjectState
-from cinderbank.client.restore.server_plan import RESTORED_FROM_KEY
+from cinderbank.client.server.plan import RESTORED_FROM_KEY
+from cinderbank.client.server.project_state import ProjectState
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import ServerFacts, VolumeFacts
 from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, root_disk_id
 from cinderbank.runs.intents import UNFINISHED
 from tests.tables import for_each_row
-from tests.unit.client.restore.test_server_selection import DB, catalog
+from tests.unit.client.server.test_selection import DB, catalog
 
 UEFI = {"hw_firmware_type": "uefi"}
 SOURCE = SourceVolume(id="db", size_gib=1, bootable=True, image_metadata=UEFI)

@@ -1,46 +1,53 @@
 """Plans the restore of all namespaces of a ClusterBackupBank.
 
-`plan_reservations` runs twice for each namespace. The preview reads the bank directly, because the namespace may not
-exist, and because each dry run costs Cinder requests. After the confirmation, the operator's dry runs check the rest.
+The client reads the bank itself, because a namespace may not exist yet. So the preview needs no dry run: its check is
+what this machine can see (preflight.py). After the confirmation, each plan is made again with the operator's check.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Generator, Set
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Set
 from concurrent.futures import Future
-from contextlib import closing
-from dataclasses import replace
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, is_empty, map_parallel
-from cinderbank.bank.visible_bank import visibility_of
+from cinderbank.bank.visible_bank import restrict, visibility_of
 from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.catalog.bank_source import NamespaceSource, is_of_namespace
 from cinderbank.client.catalog.cached_store import CachedStore
 from cinderbank.client.catalog.from_bank import history_in_bank
+from cinderbank.client.catalog.source import BackupSource
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.dry_runs import Checker, RestoreCheck
 from cinderbank.client.pvc import all_namespaces
 from cinderbank.client.pvc.all_namespaces import merge_plans, refused_plan
-from cinderbank.client.pvc.namespace_backends import NamespaceBackend, PreviewBackend, is_of_namespace
-from cinderbank.client.pvc.plan_reservations import COLUMNS, plan_reservations
 from cinderbank.client.pvc.preflight import Preflight
+from cinderbank.client.pvc.recovery import plan_recovery
 from cinderbank.client.pvc.recovery_batches import NamespaceBatches
 from cinderbank.client.pvc.recovery_grants import RecoveryGrants
+from cinderbank.client.pvc.recovery_plan import NamespacePlan, RecoveryPlan
 from cinderbank.client.restore.backend import ClusterBackend
-from cinderbank.client.restore.dry_run import quota_warning
-from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.plan import quota_warning
 from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.facts import BackupSelector
+from cinderbank.kube.objects import Raw
+from cinderbank.ports.visibility import Visibility
 from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.opening import Store
 
+P = TypeVar("P", RecoveryPlan, NamespacePlan)
 _CHECKS_AT_ONCE = 8
 _UNCONFIRMED = ObjectProblem(
     "Conflict",
@@ -65,11 +72,48 @@ class Bucket(Protocol):
         """Return the read-only bank in this store, not yet opened."""
 
 
-class ClusterRestorePlanner:
+@dataclass(frozen=True)
+class _NamespaceBackend:
+    """The `ClusterBackend` of one namespace, whose bank the client reads itself."""
+
+    operator: ClusterBackend
+    bank_name: str
+    source: BackupSource
+    checker: Checker
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.operator.cluster
+
+    @property
+    def namespace(self) -> str:
+        return self.operator.namespace
+
+    @property
+    def credentials(self) -> Raw:
+        return {"clusterBank": self.bank_name}
+
+    def check(self, specs: Mapping[str, Raw]) -> Mapping[str, RestoreCheck]:
+        return self.checker(specs)
+
+    def unfinished(self, spec: Raw) -> Raw | None:
+        return self.operator.unfinished(spec)
+
+    def suggest(self, *words: str) -> str:
+        return self.operator.suggest(*words)
+
+    def for_bank(self, namespace: str, bank: str | None) -> ClusterBackend:
+        return self.operator.for_bank(namespace, bank)
+
+
+class ClusterRecovery:
     """Call `preview`, and after the confirmation `check`. An error in a namespace becomes a problem in the plan, and
     holds back no other. `name` is that of an accepted ClusterBackupBank."""
 
-    def __init__(self, backend: ClusterBackend, name: str, request: AllPvcsRequest, preflight: Preflight) -> None:
+    def __init__(
+        self, backend: ClusterBackend, bucket: Bucket, name: str, request: AllPvcsRequest, preflight: Preflight
+    ) -> None:
+        self._bucket = bucket
         self.has_timed_out = False
         """True if the deadline of `check` has passed before some namespaces had their turn."""
         self._preflight = preflight
@@ -78,13 +122,14 @@ class ClusterRestorePlanner:
         self._request = replace(request, bank=name, all_namespaces=False)
         self._spec, self._home = backend.cluster.cluster_bank(name)
         self._grants = RecoveryGrants(self._home)
-        self._plans: dict[str, RestorePlan] = {}
-        self._points: dict[str, list[Point]] = {}
+        self._plans: dict[str, RecoveryPlan] = {}
+        self._points: dict[str, list[Backup]] = {}
+        self._visibilities: dict[str, Visibility | None] = {}
         self._missing: set[str] = set()
 
-    def preview(self, bucket: Bucket, excluded: Collection[str]) -> RestorePlan:
+    def preview(self, excluded: Collection[str]) -> RecoveryPlan:
         """Return the plan to confirm, and create nothing. Raises InvalidSpec if the bucket has nothing to restore."""
-        with closing(bucket.store(self._spec.bank.s3.prefix or "")) as store:
+        with closing(self._bucket.store(self._spec.bank.s3.prefix or "")) as store:
             names = list_namespace_banks(store)
             where = store.where()
         if names and (unknown := sorted(set(excluded).difference(names))):
@@ -92,7 +137,7 @@ class ClusterRestorePlanner:
         if names and set(names) <= set(excluded):
             raise InvalidSpec(f"--exclude-namespace leaves out every namespace that has a bank in {where}")
         names = [each for each in names if each not in excluded]
-        previews = map_parallel(partial(self._attempt, partial(self._preview_namespace, bucket)), names)
+        previews = map_parallel(partial(self._attempt, self._preview_namespace), names)
         self._plans = all_namespaces.with_age_warnings(dict(zip(names, previews, strict=True)))
         plan = self.merged()
         if not plan.namespaces and all(it.reason == "NoBackupFits" for it in plan.problems.values()):
@@ -124,7 +169,7 @@ class ClusterRestorePlanner:
             notes.append(f"these BackupBanks are not read; --bank NAME restores from them: {format_names(own)}")
         return notes
 
-    def check(self, deadline: float | None) -> Generator[list[RestorePlan]]:
+    def check(self, deadline: float | None) -> Generator[list[RecoveryPlan]]:
         """Create the missing namespaces, and have the operator check the backups that `preview` has shown. Yield the
         plans of the namespaces that have been checked since the last time; the caller pauses if there are none.
         `deadline` is the monotonic time until which namespaces are created and their BackupBanks may get ready; by
@@ -132,7 +177,7 @@ class ClusterRestorePlanner:
         banks = all_namespaces.PendingBanks(self._home, self._name, self._grants.on_created)
         batches = NamespaceBatches(self._with_restores(), deadline)
         ready: deque[str] = deque()
-        running: dict[str, Future[RestorePlan]] = {}
+        running: dict[str, Future[RecoveryPlan]] = {}
         with EXECUTOR_FACTORY.get()(_CHECKS_AT_ONCE) as pool:
             while batches.has_more(now := time.monotonic()) or banks.is_waiting or ready or running:
                 if batch := batches.take(now):
@@ -161,32 +206,43 @@ class ClusterRestorePlanner:
                 ready.append(name)
         return ready
 
-    def merged(self) -> RestorePlan:
+    def merged(self) -> RecoveryPlan:
         """Return the plan of all namespaces. Until `check` has ended, it has the previews of some."""
-        plan = merge_plans(COLUMNS, self._plans.values())
+        plan = merge_plans(self._plans.values())
         # The namespaces share one project, so only the sum of their needs is of interest.
-        of_parts = {quota_warning(each.dry_runs) for each in self._plans.values()}
+        of_parts = {quota_warning(each.restores) for each in self._plans.values()}
         warnings = [each for each in plan.warnings if each not in of_parts]
-        return replace(plan, warnings=[*warnings, *filter(None, [quota_warning(plan.dry_runs)])])
+        return replace(plan, warnings=[*warnings, *filter(None, [quota_warning(plan.restores)])])
 
     def _with_restores(self) -> list[str]:
         return [name for name, plan in self._plans.items() if plan.objects]
 
-    def _attempt(self, step: Callable[[ClusterBackend], RestorePlan], name: str) -> RestorePlan:
+    def _attempt(self, step: Callable[[ClusterBackend], RecoveryPlan], name: str) -> RecoveryPlan:
         try:
             return step(self._backend.for_bank(name, self._name))
         except Exception as error:  # noqa: BLE001 - no data of a team may stop the recovery of the others
             return refused_plan(name, all_namespaces.problem_of(as_cinderbank_error(error)))
 
-    def _preview_namespace(self, bucket: Bucket, operator: ClusterBackend) -> RestorePlan:
-        name = operator.namespace
-        with closing(bucket.store(self._spec.bank_for(self._name, name).s3.prefix or "")) as store:
-            bank = bucket.bank(store)
+    @contextmanager
+    def _bank_of(self, name: str) -> Iterator[tuple[Store, StoredBank]]:
+        with closing(self._bucket.store(self._spec.bank_for(self._name, name).s3.prefix or "")) as store:
+            bank = self._bucket.bank(store)
             bank.store = CachedStore(bank.store)
-            if find_header(bank.store) is None:
-                return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
-            bank.open()
-            bank = self._grants.visible_part(name, bank, self._request.site)
+            yield store, bank
+
+    def _source(self, name: str, bank: StoredBank, operator: BackupSource | None = None) -> NamespaceSource:
+        request = self._request
+        wanted = BackupSelector(site=request.site, tags=dict(request.tag), as_of=request.as_of)
+        return NamespaceSource(lambda: bank, wanted, name, backups=self._points[name], operator=operator)
+
+    def _preview_namespace(self, operator: ClusterBackend) -> RecoveryPlan:
+        name = operator.namespace
+        with self._bank_of(name) as (store, whole):
+            if find_header(whole.store) is None:
+                return RecoveryPlan("", [], [f"folder {name} is skipped: it is not a bank"])
+            whole.open()
+            bank = self._grants.visible_part(name, whole, self._request.site)
+            self._visibilities[name] = visibility_of(bank)
             found = {each.key: each for each in history_in_bank(bank, None)}
             if self._request.as_of:
                 found |= {each.key: each for each in history_in_bank(bank, self._request.as_of)}
@@ -202,20 +258,28 @@ class ClusterRestorePlanner:
                     f"namespace {name}: listings of this store can be stale; check that the plan has every PVC"
                 )
             if not _has_pvcs(points, self._request.site, name):
-                return RestorePlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC"])
+                return RecoveryPlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC"])
             if not all_namespaces.check_namespace(
                 operator.cluster, self._spec.namespace_selector, self._home.namespace
             ):
                 self._missing.add(name)
-            plan = plan_reservations(
-                PreviewBackend(operator, self._name, points, bank, self._request, self._preflight), self._request
-            )
+
+            def check_from_here(specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
+                return {label: self._preflight.check(bank, name, spec) for label, spec in specs.items()}
+
+            backend = _NamespaceBackend(operator, self._name, self._source(name, bank), check_from_here)
+            plan = plan_recovery(backend, self._request)
         return replace(plan, warnings=[*notes, *plan.warnings])
 
-    def _check(self, operator: ClusterBackend) -> RestorePlan:
+    def _check(self, operator: ClusterBackend) -> RecoveryPlan:
         name = operator.namespace
         self._grants.require_granted(operator.cluster, self._name)
-        plan = plan_reservations(NamespaceBackend(operator, self._name, self._points[name]), self._request)
+        # The user may have taken an hour to confirm, so the backups are chosen again.
+        with self._bank_of(name) as (_, bank):
+            bank.open()
+            visible = restrict(bank, self._visibilities[name])
+            source = self._source(name, visible, operator.source)
+            plan = plan_recovery(_NamespaceBackend(operator, self._name, source, operator.check), self._request)
         confirmed = {row["claim"]: row["backupID"] for row in self._plans[name].rows}
         if changed := [it["claim"] for it in plan.rows if confirmed.get(it["claim"]) not in (None, it["backupID"])]:
             message = f"these PVCs would get other backups than you confirmed: {format_names(changed)}"
@@ -226,19 +290,23 @@ class ClusterRestorePlanner:
         return _without_unconfirmed(plan, plan.objects.keys() - self._plans[name].objects.keys())
 
 
-def _without_unconfirmed(plan: RestorePlan, labels: Set[str]) -> RestorePlan:
-    """Turn the restores with these labels into problems, in the plan and in its parts."""
+def _without_unconfirmed(plan: RecoveryPlan, labels: Set[str]) -> RecoveryPlan:
+    """Turn the restores with these labels into problems."""
+    parts = {name: _without(part, labels) for name, part in plan.namespaces.items()}
+    problems = {**plan.problems, **dict.fromkeys(sorted(labels), _UNCONFIRMED)}
+    return replace(_without(plan, labels), problems=problems, namespaces=parts)
+
+
+def _without(plan: P, labels: Set[str]) -> P:
     return replace(
         plan,
         rows=[row for row in plan.rows if f"{row['namespace']}/{row['claim']}" not in labels],
         objects={label: body for label, body in plan.objects.items() if label not in labels},
-        dry_runs=[each for each in plan.dry_runs if each.label not in labels],
-        problems={**plan.problems, **dict.fromkeys(sorted(labels), _UNCONFIRMED)},
-        namespaces={name: _without_unconfirmed(part, labels) for name, part in plan.namespaces.items()},
+        restores=[each for each in plan.restores if each.label not in labels],
     )
 
 
-def _has_pvcs(points: Collection[Point], site: str | None, namespace: str) -> bool:
+def _has_pvcs(points: Collection[Backup], site: str | None, namespace: str) -> bool:
     """Return True if the site has backups of PVCs. Raises InvalidSpec if only others have, or if none can be read."""
     of_pvcs = [each for each in points if each.last_claim or each.unreadable]
     if not of_pvcs:
@@ -255,7 +323,7 @@ def _has_pvcs(points: Collection[Point], site: str | None, namespace: str) -> bo
     return True
 
 
-def _require_listed_backups(bank: StoredBank, points: Collection[Point], namespace: str) -> None:
+def _require_listed_backups(bank: StoredBank, points: Collection[Backup], namespace: str) -> None:
     """Refuse a stale listing that has only deleted backups. Retention may have deleted them in favor of unlisted ones."""
     if not points and not is_empty(bank.store, *map(layout.backups_prefix, state.list_sites(bank.store))):
         raise InvalidSpec(

@@ -8,20 +8,17 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.catalog import name_resolution, selector
-from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import MAX_RUNS_BACK
-from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.servers import (
+from cinderbank.client.server.sets import (
     MAX_SET_LAG,
-    ServerMember,
     ServerSet,
     choose_among_sets,
     is_called,
     matching_sets,
-    members_of,
     to_namesake,
 )
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
@@ -56,10 +53,16 @@ class ServerSelection:
     """The names and patterns for which no set was found."""
 
 
-def patterns_among(names: Iterable[str], rows: Sequence[BackupRow]) -> list[str]:
+def patterns_among(names: Iterable[str], backups: Sequence[Backup]) -> list[str]:
     """Return the values of --server that are patterns. What any backup has as its server's name is never one."""
-    known = {row.server.name if row.server else row.point.tags.get(SERVER_NAME_TAG) for row in rows}
-    return [name for name in names if name not in known and has_wildcard(name)]
+    candidates = list(filter(has_wildcard, names))
+    known = set(map(_server_name, backups)) if candidates else set()
+    return [name for name in candidates if name not in known]
+
+
+def _server_name(backup: Backup) -> str | None:
+    server = ServerDescription.from_text(backup.server)
+    return server.name if server else backup.tags.get(SERVER_NAME_TAG)
 
 
 def has_wildcard(name: str) -> bool:
@@ -76,13 +79,13 @@ def _is_partial_substitute(server_set: ServerSet, own: Sequence[ServerSet]) -> b
     lacks_description = server_set.server.flavor is None  # Nova has failed during the backup
     if not lacks_root_disk and not lacks_description:
         return False
-    older = [each for each in own if each.snapshot_at < server_set.snapshot_at and not each.missing]
+    older = [each for each in own if each.rank < server_set.rank and not each.missing]
     if lacks_root_disk:
         return any(each.has_root_disk for each in older)
     return any(each.server.flavor for each in older)
 
 
-def _was_attached(single: Point, server_set: ServerSet) -> bool:
+def _was_attached(single: Backup, server_set: ServerSet) -> bool:
     """Return True if a disk of this set still belonged to its server when it was backed up singly."""
     return is_root_disk_id(single.key.volume_id) or single.tags.get(SERVER_ID_TAG) == server_set.server.id
 
@@ -96,27 +99,23 @@ def _run_of(server_set: ServerSet) -> str:
 class ServerCatalog:
     """The backups that match the --as-of and --tag of a request, by server."""
 
-    def __init__(
-        self, request: ServerRequest, rows: Sequence[BackupRow], among: Sequence[Point], now: datetime
-    ) -> None:
-        """`among` are the backups of `rows`, and those that are only known of."""
+    def __init__(self, request: ServerRequest, among: Sequence[Backup]) -> None:
         self._request = request
-        self._patterns = patterns_among(request.server, rows)
-        self._latest_plausible = now + MAX_ID_CLOCK_SKEW
+        self._patterns = patterns_among(request.server, among)
         # The sets of other sites are never chosen, but show that a server has been restored there.
         self._wanted = replace(request.wanted, site=None)
-        self._sets = matching_sets(members_of(rows), self._wanted)
+        self._sets = matching_sets(among, self._wanted)
         self._points = [each for each in among if selector.is_in_time(each, self._wanted)]
         self._readable_volumes = {each.volume for each in among if not each.unreadable}
         self.newest_backups = {volume: own[0] for volume, own in selector.group_by_volume(self._usable()).items()}
         """The newest good backup of each site and volume."""
         self._sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
-        for each in sorted(self._sets, key=lambda it: it.snapshot_at, reverse=True):
+        for each in sorted(self._sets, key=lambda it: it.rank, reverse=True):
             if request.as_of is None or each.snapshot_at <= request.as_of:
                 self._sets_of[each.site, each.server.id].append(each)
         self._namesakes = {key: to_namesake(own) for key, own in self._sets_of.items()}
 
-    def _usable(self) -> Iterator[Point]:
+    def _usable(self) -> Iterator[Backup]:
         return (each for each in self._points if not each.problem and selector.has_tags(each, self._wanted))
 
     def only_site(self) -> str:
@@ -192,7 +191,7 @@ class ServerCatalog:
 
     def _newer_sets(self, chosen: ServerSet) -> list[ServerSet]:
         own = self._sets_of[chosen.site, chosen.server.id]
-        return [each for each in own if each.members and each.snapshot_at > chosen.snapshot_at]
+        return [each for each in own if each.members and each.rank > chosen.rank]
 
     def _last_backup_at(self, chosen: ServerSet) -> datetime:
         """Return when a disk of the set's server was last backed up, in a set or singly."""
@@ -203,12 +202,12 @@ class ServerCatalog:
                 times.append(newest.at)
         return max(times)
 
-    def _points_about(self, own: Sequence[ServerSet]) -> list[Point]:
+    def _points_about(self, own: Sequence[ServerSet]) -> list[Backup]:
         """Return the backups that may be of this server's volumes. The others would only slow its choice down."""
         server = self._namesakes[own[0].site, own[0].server.id]
         volume_ids = set(server.origins).union(*(each.server.needed_volume_ids for each in own))
 
-        def may_be_its(point: Point) -> bool:
+        def may_be_its(point: Backup) -> bool:
             is_its = point.origin in volume_ids or point.tags.get(SERVER_ID_TAG) == server.id
             return is_its or point.volume not in self._readable_volumes
 
@@ -219,7 +218,7 @@ class ServerCatalog:
         for each in self._sets_of[chosen.site, chosen.server.id]:
             is_allowed = each.is_complete or self._request.allow_incomplete
             if is_allowed and any(member.backup_id in begun_ids for member in each.members):
-                return chosen if each.snapshot_at >= chosen.snapshot_at else replace(each, of_choice=(KEEPS_BACKUPS,))
+                return chosen if each.rank >= chosen.rank else replace(each, of_choice=(KEEPS_BACKUPS,))
         return chosen
 
     def _relatives(self, newest: ServerSet) -> list[name_resolution.Namesake]:
@@ -246,7 +245,7 @@ class ServerCatalog:
         for each in self._sets_of[other.site, other.id]:
             # Somebody's backup of one volume does not show that the backups of servers were still running.
             is_comparable = newest.is_single or not each.is_single
-            if is_comparable and each.snapshot_at <= self._latest_plausible:
+            if is_comparable and not each.last.is_future:
                 return each.snapshot_at - newest.snapshot_at > MAX_SET_LAG
         return False
 
@@ -261,7 +260,7 @@ class ServerCatalog:
 
     def _servers_without_set(self, site: str) -> dict[str, CinderbankError]:
         """Return an error for each matching server whose volumes the site's last day of backups has only singly."""
-        newest = [it for it in self.newest_backups.values() if it.key.site == site and it.at <= self._latest_plausible]
+        newest = [it for it in self.newest_backups.values() if it.key.site == site]
         last_at = max((each.at for each in newest), default=name_resolution.NEVER)
         errors: dict[str, CinderbankError] = {}
         for each in newest:
@@ -275,7 +274,7 @@ class ServerCatalog:
                 )
         return errors
 
-    def unreadable_volumes(self, site: str) -> list[Point]:
+    def unreadable_volumes(self, site: str) -> list[Backup]:
         """Return a backup of each volume that has no readable one. Nothing shows whether a pattern means its server."""
         found = {
             it.volume: it for it in self._points if it.key.site == site and it.volume not in self._readable_volumes
@@ -289,7 +288,7 @@ class ServerCatalog:
             if not each.is_single:
                 in_sets.update(member.backup_id for member in each.members)
 
-        def is_kept(member: ServerMember) -> bool:
+        def is_kept(member: Backup) -> bool:
             newest = self.newest_backups.get((member.site, member.volume_id))
             if newest is None or newest.key.backup_id in in_sets:
                 return True

@@ -1,41 +1,37 @@
-"""Plans `restore --server` with patterns or with --all-volumes, which can be repeated until everything is back."""
+"""The target of `restore --server` with patterns or with --all-volumes, which can be repeated until everything is back."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import or_empty
-from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.restore.backend import PlanningBackend
-from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.choose import Chosen, Selection
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION, RestorePlan
-from cinderbank.client.restore.plan_volumes import (
-    backup_source,
-    newest_spec,
-    plan_from_dry_runs,
-    plan_site_volumes,
-    with_catalog_lag,
-)
-from cinderbank.client.restore.project_state import (
+from cinderbank.client.restore.planned import PlannedRestore
+from cinderbank.client.restore.requests import ServerRequest, require_one_volume
+from cinderbank.client.restore.run_messages import with_run_commands
+from cinderbank.client.restore.volume_target import newest_spec, plan_volumes, volume_command, with_site_warnings
+from cinderbank.client.server.named_target import compare_with_bank, member_spec
+from cinderbank.client.server.plan import restored_from
+from cinderbank.client.server.project_state import (
     SERVER_NOT_RESTORED,
     EarlierWork,
     ProjectState,
     ServerAction,
     ServerStep,
 )
-from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest, require_one_volume
-from cinderbank.client.restore.server_plan import restored_from
-from cinderbank.client.restore.server_selection import KEEPS_BACKUPS, ServerCatalog, ServerSelection
-from cinderbank.client.restore.servers import ServerMember, ServerSet
-from cinderbank.client.run_specs import restore_spec
+from cinderbank.client.server.selection import KEEPS_BACKUPS, ServerCatalog, ServerSelection
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import InvalidSpec, format_count, format_names
-from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import RESTORED_BACKUP_ID, RESTORED_FROM
 from cinderbank.mappings import deep_merge
@@ -46,6 +42,7 @@ class VolumeStep:
     """What the command does about one backup."""
 
     backup_id: str
+    volume_id: str
     planned: PlannedRestore
     earlier: EarlierWork
     is_last: bool = False
@@ -89,43 +86,77 @@ def command_digest(request: ServerRequest) -> str:
     return sha256(json.dumps(options).encode()).hexdigest()[:16]
 
 
-@dataclass(frozen=True)
-class ProjectPlanner:
-    backend: PlanningBackend
-    request: ServerRequest
-    catalog: ServerCatalog
-    points: Sequence[Point]
-    may_lag: bool
-    """True if the bank may have newer backups than `points`."""
-    state: ProjectState
-    creation_problems: Callable[[ServerSet], Sequence[str]]
+class ProjectTarget:
+    """The labels are backup IDs for the volumes of servers, and volume IDs for the others. Use it for one plan."""
 
-    def plan(self) -> ProjectPlan:
+    def __init__(
+        self,
+        backend: PlanningBackend,
+        request: ServerRequest,
+        state: ProjectState,
+        creation_problems: Callable[[ServerSet], Sequence[str]],
+    ) -> None:
         """Raises InvalidSpec if the site is not clear or the catalog may lack servers, SourceGone if nothing matches."""
-        request = self.request
-        site_volumes = self.backend.volumes(request.site or (None if request.all_volumes else self.catalog.only_site()))
-        site = site_volumes[0][0]
-        copy_ids = {each.id for each in self.state.servers if restored_from(each)}
-        selection = self.catalog.select(site, self.state.begun, copy_ids)
-        if not selection.servers and not request.all_volumes:
-            raise next(iter(selection.errors.values()))
-        servers = [self.state.step_for(each, creates=request.create_server) for each in selection.servers]
-        if self.may_lag:
-            servers = self._compared_with_bank(servers)
-        members = self._plan_members(servers)
-        all_ids = {volume_id for _, volume_id in site_volumes if request.all_volumes}
-        remaining_ids = all_ids - self._volumes_kept_by(servers)
-        copied_ids = remaining_ids.intersection(self.state.restored_among(all_ids))
-        singles = self._plan_remaining(site, sorted(remaining_ids - copied_ids), servers)
-        servers = [self._checked(each, members) for each in servers]
-        volumes = _in_order(servers, members, singles)
-        require_one_volume([each.backup_id for each in volumes], request)
+        self.backend = backend
+        self.request = request
+        self.state = state
+        self.creation_problems = creation_problems
+        self.catalog = ServerCatalog(request, backend.source.all_backups())
+        site_volumes = backend.source.volumes(
+            request.site or (None if request.all_volumes else self.catalog.only_site())
+        )
+        self._site = site_volumes[0][0]
+        self._all_ids = {volume_id for _, volume_id in site_volumes} if request.all_volumes else set()
+        copy_ids = {each.id for each in state.servers if restored_from(each)}
+        self._selection = self.catalog.select(self._site, state.begun, copy_ids)
+        if not self._selection.servers and not request.all_volumes:
+            raise next(iter(self._selection.errors.values()))
+        steps = [state.step_for(each, creates=request.create_server) for each in self._selection.servers]
+        self._servers = self._compared_with_bank(steps)
+        self._members: dict[str, Backup] = {}
+        self._users: dict[str, list[ServerStep]] = {}
+        """The servers of each member. A multi-attach volume has one backup for all its servers."""
+        for step in self._servers:
+            for member in self._wanted_members(step, self._servers):
+                self._members[member.backup_id] = member
+                self._users.setdefault(member.backup_id, []).append(step)
+        self._remaining_ids = self._all_ids - self._volumes_kept_by(self._servers)
+        self._copied_ids = self._remaining_ids.intersection(state.restored_among(self._all_ids))
+        self._begun_singly = self._find_begun_singly()
 
-        problems = self._server_problems(site, selection, servers)
+    def select(self) -> Selection:
+        singles = {}
+        for volume_id in sorted(self._remaining_ids - self._copied_ids):
+            if begun := self._begun_singly.get(volume_id):
+                singles[volume_id] = member_spec(self.backend, self.request, begun)
+            else:
+                singles[volume_id] = newest_spec(self.backend, self.request, self._site, volume_id)
+        members = {label: member_spec(self.backend, self.request, each) for label, each in self._members.items()}
+        return Selection(self.request, singles, members)
+
+    def is_back(self, restore: PlannedRestore) -> bool:
+        """A volume without its VolumeRestore does not count yet. Only a check shows what it needs to be finished."""
+        backup = self._members.get(restore.label) or restore.backup
+        return bool(backup and self.state.restore_of(backup.backup_id, is_named=self._is_named(restore.label)))
+
+    def _is_named(self, label: str) -> bool:
+        return any(each.is_named for each in self._users.get(label, ()))
+
+    def to_plan(self, chosen: Chosen) -> ProjectPlan:
+        restores = with_run_commands(
+            chosen.restores, chosen.choice, partial(volume_command, self.backend, self.request)
+        )
+        members = {each.label: self._member_step(each) for each in restores if each.label in self._members}
+        others = with_site_warnings(self.backend, self.request, [it for it in restores if it.label not in members])
+        singles = list(map(self._single_step, others))
+        servers = [self._checked(each, members) for each in self._servers]
+        volumes = _in_order(servers, members, singles)
+        require_one_volume([each.backup_id for each in volumes], self.request)
+        problems = self._server_problems(self._site, self._selection, servers)
         problems |= {each.planned.label: each.problem for each in (*members.values(), *singles) if each.problem}
         table = self._table(servers, volumes, problems)
-        if copied_ids:
-            names = format_names(sorted(copied_ids))
+        if self._copied_ids:
+            names = format_names(sorted(self._copied_ids))
             note = f"the backups of {names} are left out, because a restore has created these volumes here; restore them by ID"
             table = replace(table, warnings=[*table.warnings, note])
         return ProjectPlan(servers, volumes, table, self.state.command)
@@ -140,49 +171,29 @@ class ProjectPlanner:
         return {label: explain_reason(SERVER_NOT_RESTORED, cause) for label, cause in causes.items()}
 
     def _compared_with_bank(self, servers: Sequence[ServerStep]) -> list[ServerStep]:
-        first = {each.label: each.server_set.members[0] for each in servers if each.needs_volumes}
-        specs = {label: newest_spec(self.backend, self.request, it.site, it.volume_id) for label, it in first.items()}
-        readable_ids = {each.key.backup_id for each in self.points if not each.unreadable}
         steps = {each.label: each for each in servers}
-        for newest in self._dry_runs(specs):
-            step = steps[newest.label]
-            try:
-                steps[step.label] = replace(step, server_set=with_catalog_lag(step.server_set, newest, readable_ids))
-            except InvalidSpec as error:
-                steps[step.label] = step.refused(error.message)
+        sets = {each.label: each.server_set for each in servers if each.needs_volumes}
+        for label, compared in compare_with_bank(self.backend, self.request, sets).items():
+            if isinstance(compared, InvalidSpec):
+                steps[label] = steps[label].refused(compared.message)
+            else:
+                steps[label] = replace(steps[label], server_set=compared)
         return list(steps.values())
 
-    def _dry_runs(self, specs: dict[str, Raw]) -> Sequence[PlannedRestore]:
-        return self.backend.plan(specs) if specs else ()
+    def _member_step(self, restore: PlannedRestore) -> VolumeStep:
+        users = self._users[restore.label]
+        earlier = self.state.earlier_work(
+            restore.label,
+            _source_of(restore),
+            is_named=self._is_named(restore.label),
+            sharers=self.state.sharers_of(users[0].server_set),
+        )
+        for step in users:
+            restore = restore.noting(step.server_set.of_choice)
+        is_last = all(each.action is ServerAction.OUTDATED for each in users)
+        return VolumeStep(restore.label, self._members[restore.label].volume_id, restore, earlier, is_last)
 
-    def _backup_spec(self, site: str, backup_id: str) -> Raw:
-        source = backup_source(self.backend.bank_name, site, backup_id)
-        return restore_spec(self.request, source, self.backend.credentials)
-
-    def _plan_members(self, servers: Sequence[ServerStep]) -> dict[str, VolumeStep]:
-        """Plan the volumes of the servers, by backup ID. A multi-attach volume has one backup for all its servers."""
-        users: dict[str, list[ServerStep]] = {}
-        for step in servers:
-            for member in self._wanted_members(step, servers):
-                users.setdefault(member.backup_id, []).append(step)
-        specs = {backup_id: self._backup_spec(own[0].server_set.site, backup_id) for backup_id, own in users.items()}
-        found = {}
-        for planned in self._dry_runs(specs):
-            own = users[planned.label]
-            earlier = self.state.earlier_work(
-                planned.label,
-                _source_of(planned),
-                is_named=any(each.is_named for each in own),
-                sharers=self.state.sharers_of(own[0].server_set),
-            )
-            warnings: list[RunWarning] = []
-            for step in own:
-                warnings += step.server_set.of_choice
-            is_last = all(each.action is ServerAction.OUTDATED for each in own)
-            found[planned.label] = VolumeStep(planned.label, planned.noting(warnings), earlier, is_last)
-        return found
-
-    def _wanted_members(self, step: ServerStep, servers: Sequence[ServerStep]) -> Sequence[ServerMember]:
+    def _wanted_members(self, step: ServerStep, servers: Sequence[ServerStep]) -> Sequence[Backup]:
         if not step.needs_volumes:
             return ()
         if step.action is not ServerAction.OUTDATED:
@@ -204,30 +215,25 @@ class ProjectPlanner:
             kept |= own
         return kept
 
-    def _plan_remaining(self, site: str, volume_ids: Sequence[str], servers: Sequence[ServerStep]) -> list[VolumeStep]:
-        """Plan what --all-volumes adds."""
-        specs = {it: newest_spec(self.backend, self.request, site, it) for it in volume_ids}
-        begun = self._begun_singly(site, servers)
-        for volume_id in begun.keys() & specs.keys():
-            specs[volume_id] = self._backup_spec(site, begun[volume_id].key.backup_id)
-        options = {each.name: getattr(self.request, each.name) for each in fields(AllVolumesRequest)}
-        dry_request = replace(AllVolumesRequest(**options), dry_run=True)
-        steps = []
-        for planned in plan_site_volumes(self.backend, dry_request, specs).dry_runs:
-            newest = self.catalog.newest_backups.get(planned.volume)
-            is_behind = planned.label in begun and begun[planned.label] != newest
-            backup_id = planned.resolved.backup_id
-            earlier = self.state.earlier_work(backup_id, _source_of(planned)) if backup_id else EarlierWork()
-            steps.append(VolumeStep(backup_id, planned.noting([KEEPS_BACKUPS] if is_behind else []), earlier))
-        return steps
+    def _single_step(self, restore: PlannedRestore) -> VolumeStep:
+        """Return the step for a volume that --all-volumes adds."""
+        backup = restore.backup
+        if backup is None:
+            return VolumeStep("", "", restore, EarlierWork())
+        begun = self._begun_singly.get(restore.label)
+        if begun and begun != self.catalog.newest_backups.get(backup.volume):
+            restore = restore.noting([KEEPS_BACKUPS])
+        earlier = self.state.earlier_work(backup.backup_id, _source_of(restore))
+        return VolumeStep(backup.backup_id, backup.volume_id, restore, earlier)
 
-    def _begun_singly(self, site: str, servers: Sequence[ServerStep]) -> dict[str, Point]:
+    def _find_begun_singly(self) -> dict[str, Backup]:
         """Return the backups outside of the sets that an interrupted run of this command has chosen, by volume ID."""
         backup_ids = set(self.state.begun)
-        for step in servers:
+        for step in self._servers:
             if step.action is not ServerAction.ORIGINAL_EXISTS:  # its lost volumes are restored singly
                 backup_ids -= {each.backup_id for each in step.server_set.members}
-        return {it.key.volume_id: it for it in self.points if it.key.site == site and it.key.backup_id in backup_ids}
+        of_site = (each for each in self.backend.source.all_backups() if each.site == self._site)
+        return {each.volume_id: each for each in of_site if each.backup_id in backup_ids}
 
     def _checked(self, step: ServerStep, members: Mapping[str, VolumeStep]) -> ServerStep:
         """Refuse a server that could not be completed, so that its volumes do not take the quota of the others."""
@@ -253,8 +259,8 @@ class ProjectPlanner:
     def _table(
         self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep], problems: Mapping[str, ObjectProblem]
     ) -> RestorePlan:
-        table = plan_from_dry_runs([each.planned for each in volumes if each.is_new], allow_partial=True)
-        gaps = [each.message for each in self.backend.gaps()]
+        table = plan_volumes([each.planned for each in volumes if each.is_new], allow_partial=True)
+        gaps = [each.message for each in self.backend.source.gaps()]
         warnings = [
             *gaps,
             *table.warnings,
@@ -265,11 +271,11 @@ class ProjectPlanner:
         return replace(table, warnings=list(dict.fromkeys(warnings)), problems=problems)
 
     def _duplicate_warnings(self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep]) -> Iterator[str]:
-        restores_by_source = Counter(_source_of(each.planned).id for each in volumes)
+        restores_by_source = Counter(each.volume_id for each in volumes)
         for volume_id, count in restores_by_source.items():
             if volume_id and count > 1:
                 yield f"volume {volume_id} gets {count} separate copies, because a server gets only its own set's backup"
-        source_ids = {_source_of(each.planned).id for each in volumes if each.is_new}
+        source_ids = {each.volume_id for each in volumes if each.is_new}
         backup_ids = {each.backup_id for each in volumes}
         copies = [each for each in self.state.volumes if each.metadata.get(RESTORED_FROM) in source_ids]
         if unused := [each.id for each in copies if each.metadata.get(RESTORED_BACKUP_ID) not in backup_ids]:
@@ -304,7 +310,7 @@ def _multi_attach_warnings(servers: Sequence[ServerStep]) -> Iterator[str]:
 
 
 def _source_of(planned: PlannedRestore) -> SourceVolume:
-    return or_empty(planned.restore.status.source, SourceVolume)
+    return planned.check.source if planned.check else or_empty(None, SourceVolume)
 
 
 def _in_order(

@@ -15,9 +15,9 @@ from cinderbank.api.view import VolumeRestore, or_empty
 from cinderbank.api.volume_restore import BankSource
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
-from cinderbank.client.restore.server_plan import restored_from
-from cinderbank.client.restore.server_selection import SelectedServer
-from cinderbank.client.restore.servers import ServerSet
+from cinderbank.client.server.plan import restored_from
+from cinderbank.client.server.selection import SelectedServer
+from cinderbank.client.server.sets import ServerSet
 from cinderbank.facts import ServerFacts, VolumeFacts
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, RESTORED_FROM, root_disk_id
@@ -139,16 +139,22 @@ class ProjectState:
                 found.setdefault(each.metadata[RESTORED_BACKUP_ID], []).append(each)
         return found
 
+    def restore_of(self, backup_id: str, *, is_named: bool = False) -> EarlierWork | None:
+        """Return the VolumeRestore of this backup that the command continues, if any."""
+        if run := self.begun.get(backup_id):
+            return EarlierWork(run, self._volume_of(run) if is_ready(run) else None)
+        if not is_named and (run := self._running.get(backup_id)):
+            return EarlierWork(run)
+        return None
+
     def earlier_work(
         self, backup_id: str, source: SourceVolume, *, is_named: bool = False, sharers: Collection[str] = ()
     ) -> EarlierWork:
         """Return what replaces a new restore of this backup. `sharers` is the result of `sharers_of`."""
-        if run := self.begun.get(backup_id):
-            return EarlierWork(run, self._volume_of(run) if is_ready(run) else None)
+        if continued := self.restore_of(backup_id, is_named=is_named):
+            return continued
         if is_named:
             return EarlierWork()  # the user asks for another copy
-        if run := self._running.get(backup_id):
-            return EarlierWork(run)
         marked = self._marked_volumes.get(backup_id, [])
         if finished := [each for each in marked if _is_finished(each, source)]:
             # Servers that shared a volume must get the same copy. Any other server needs a free one.

@@ -1,0 +1,1 @@
+"""Chooses the sets of servers, and plans and creates the servers that are restored from them."""

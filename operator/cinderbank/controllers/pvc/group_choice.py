@@ -1,0 +1,181 @@
+"""Gives one run to the PVCs of a consistency group that are populated through dataSourceRef.
+
+Each PVC has its own VolumeRestore, and they may be created minutes apart. So each decides alone, from the same facts:
+
+| the other PVCs of the group | the PVC gets |
+|---|---|
+| One has just got a backup. | its backup of that run |
+| All are Pending, or do not exist yet. | what `restore --all-pvcs` would give it |
+| Some are live, so no run fits them. | the newest run that the Pending ones share; alone, its newest backup |
+
+If there is no such backup, its restore fails, and the PVC stays Pending.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from cinderbank.api.view import EPOCH, AnyKind, VolumeRestore
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.run_choice import NO_COMMON_RUN, RunChoice, RunChoiceMode, choose_backups, last_snapshot_at
+from cinderbank.bank.catalog.search import VolumeHistory
+from cinderbank.bank.catalog.selector import NEWER_SKIPPED, limit_warnings
+from cinderbank.errors import format_names
+from cinderbank.facts import BackupId, BackupSelector, RunWarning, Selection, SelectionFailure
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.kube.paths import kind_path, pvc_path
+from cinderbank.lineage import PVC_NAME_TAG
+from cinderbank.mappings import value_at
+from cinderbank.runs.intents import persistent_volume_name
+from cinderbank.runs.state import Phase, required
+from cinderbank.time_format import format_time
+
+_LIVE_AFTER = timedelta(hours=1)
+"""A PVC that was restored so long before another is created has gone on without it. A StatefulSet needs only minutes."""
+
+
+@dataclass
+class _OtherPvcs:
+    """The other PVCs of the group, by name. Those that do not exist are in none of these."""
+
+    live: list[str] = field(default_factory=list)
+    pending: list[str] = field(default_factory=list)
+    restored: dict[str, VolumeRestore] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class GroupBank:
+    """The bank of a VolumeRestore that populates the PVC `name`. Only `select` differs."""
+
+    bank: StoredBank
+    api: KubeApi
+    namespace: str
+    name: str
+    spec: VolumeRestoreSpec
+
+    def __getattr__(self, attribute: str) -> Any:
+        return getattr(self.bank, attribute)
+
+    def select(self, selector: BackupSelector) -> Selection:
+        own = self.bank.history(selector)
+        if isinstance(own, SelectionFailure):
+            return own
+        if not choose_backups({self.name: own.backups} if own.backups else {}).groups:
+            return own.to_selection()
+        members = self._other_members(own)
+        others = self._read_others(members, own.newest)
+        if others.restored:
+            return self._join(own, others, selector)
+        histories = {self.name: own.backups}
+        for name in others.pending if others.live else members:
+            found = self.bank.history(replace(selector, tags={**selector.tags, PVC_NAME_TAG: name}))
+            if not isinstance(found, SelectionFailure) and found.backups:  # its own restore reports a failure
+                histories[name] = found.backups
+        choice = choose_backups(histories, RunChoiceMode.ONE_RUN if others.live else RunChoiceMode.GROUPS)
+        return self._to_selection(own, choice, selector)
+
+    def _other_members(self, own: VolumeHistory) -> list[str]:
+        pvcs = {each.claim for each in own.group_members if each.claim}
+        return sorted(name for namespace, name in pvcs if namespace == self.namespace and name != self.name)
+
+    def _read_others(self, members: Sequence[str], newest: Backup) -> _OtherPvcs:
+        # The restores are read before the PVCs: if one has completed, its PVC is seen with its volume.
+        restores = [*map(VolumeRestore, self.api.list_all(kind_path(VOLUME_RESTORE, self.namespace)))]
+        listed = self.api.list_all(pvc_path(self.namespace))
+        pvcs = {raw["metadata"]["name"]: raw for raw in listed if not AnyKind(raw).is_deleting}
+        created_at = AnyKind(pvcs.get(self.name)).metadata.creation_timestamp or EPOCH
+        last_backup_here_at = newest.at if newest.site == self.bank.site else EPOCH
+        others = _OtherPvcs()
+        for name in members:
+            volume = value_at(pvcs.get(name), "spec.volumeName") or ""
+            restore = _find_restore(restores, name, volume)
+            if restore and not _has_gone_on(restore, created_at, last_backup_here_at):
+                others.restored[name] = restore
+            elif volume:
+                others.live.append(name)
+            elif name in pvcs:
+                others.pending.append(name)
+        return others
+
+    def _join(self, own: VolumeHistory, others: _OtherPvcs, selector: BackupSelector) -> Selection:
+        """The others have their run, even if the bank has got a newer one since."""
+        histories: dict[str, Sequence[Backup]] = {self.name: own.backups}
+        for name, restore in others.restored.items():
+            resolved = required(restore.status.resolved)
+            if about := self.bank.find(BackupId(resolved.backup_id), resolved.site):
+                histories[name] = [Backup.of(about)]
+        choice = choose_backups(histories, RunChoiceMode.ONE_RUN)
+        if choice.backups and others.restored.keys() <= histories.keys():
+            return self._to_selection(own, choice, selector)
+        message = (
+            f"the PVC has no usable backup in the run from which {format_names(others.restored)} of its consistency"
+            " group is restored"
+        )
+        return self._refusal(message, [self.name, *others.pending], {}, selector)
+
+    def _to_selection(self, own: VolumeHistory, choice: RunChoice, selector: BackupSelector) -> Selection:
+        held = next((each for each in choice.held_back if self.name in each.names), None)
+        if held and held.needs_consent:
+            run = {name: choice.backups[name] for name in held.names if name in choice.backups}
+            return self._refusal(held.message, held.names, run, selector)
+        chosen = choice.backups[self.name]
+        newest = own.to_selection()
+        if held is None or chosen.key == own.newest.key:
+            return newest
+        return replace(
+            newest,
+            backup_id=chosen.backup_id,
+            site=chosen.site,
+            snapshot_at=chosen.at,
+            message=f"{chosen}, is of the run that its consistency group gets",
+            warnings=limit_warnings([RunWarning(NEWER_SKIPPED, held.message), *newest.warnings]),
+        )
+
+    def _refusal(
+        self, cause: str, names: Sequence[str], old_run: Mapping[str, Backup], selector: BackupSelector
+    ) -> SelectionFailure:
+        as_of = [f"--as-of={selector.as_of.isoformat()}"] if selector.as_of else []
+        mixed = self._command(names, selector, *as_of, "--mixed-runs")
+        message = f"the PVC stays Pending. For the newest backups, which may not be consistent, run `{mixed}`"
+        if old_run:
+            at = last_snapshot_at(old_run.values())
+            message += f". For the run of {format_time(at)}, use --as-of={at.isoformat()} instead of --mixed-runs"
+        # The command comes first, because an Event has space for only 1,024 characters.
+        return SelectionFailure(NO_COMMON_RUN, f"{message}. The cause: {cause}")
+
+    def _command(self, names: Sequence[str], selector: BackupSelector, *options: str) -> str:
+        words = ["cinderbank", "restore", "--reserve", "--wait", "-n", self.namespace]
+        words.append(f"--bank={required(self.spec.source.bank).bank_ref.name}")
+        if selector.site:
+            words.append(f"--site={selector.site}")
+        words += [f"--map-type={old}={new}" for old, new in self.spec.mappings.volume_type.items()]
+        words += [f"--map-zone={old}={new}" for old, new in self.spec.mappings.availability_zone.items()]
+        return shlex.join([*words, *(f"--pvc={name}" for name in sorted(names)), *options])
+
+
+def _find_restore(restores: Sequence[VolumeRestore], pvc: str, volume: str) -> VolumeRestore | None:
+    """Return the restore that has given the PVC this PersistentVolume or, if it has none, has chosen its backup."""
+    for each in restores:
+        target = each.spec.target.persistent_volume_claim
+        if target is None or target.name != pvc or each.spec.dry_run or each.status.resolved is None:
+            continue
+        if volume and persistent_volume_name(each.metadata.uid) == volume:
+            return each
+        if not volume and each.status.outcome is None and not each.is_deleting:
+            return each
+    return None
+
+
+def _has_gone_on(restore: VolumeRestore, created_at: datetime, last_backup_here_at: datetime) -> bool:
+    """Return True if the application has run on this restore before the PVC that is now populated was created."""
+    outcome = restore.status.outcome
+    if outcome is None or outcome.phase != Phase.COMPLETED.value:
+        return False
+    return created_at - outcome.at > _LIVE_AFTER or last_backup_here_at > outcome.at
