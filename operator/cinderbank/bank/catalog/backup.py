@@ -10,7 +10,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from cinderbank import lineage
-from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW
 from cinderbank.bank.catalog.runs import Run, read_run, read_server
 from cinderbank.facts import BackupId, HistoryEntry, PointKey, VolumeId
 from cinderbank.ports.bank import BackupDescription, UnreadableBackup
@@ -19,6 +18,8 @@ from cinderbank.time_format import format_time
 KEY_REASONS = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
 """The error reasons which mean that another encryption key would open the backup."""
 DAMAGED = "a read, a check or a restore drill found it damaged"
+MAX_CLOCK_SKEW = timedelta(days=1)
+"""A time that is further in the future is not trusted: the clocks of sites differ by less."""
 _UNREAD_RUN = Run("", "")
 
 VolumeKey = tuple[str, str]
@@ -154,7 +155,7 @@ class Backup:
 
     def seen_at(self, now: datetime) -> Backup:
         """Return the backup with `is_future` set if its snapshot is dated too far after `now`."""
-        return replace(self, is_future=True) if self.at >= now + MAX_ID_CLOCK_SKEW else self
+        return replace(self, is_future=True) if self.at >= now + MAX_CLOCK_SKEW else self
 
     def is_run_complete_with(self, usable: Iterable[Backup], assumed_size: int = 0) -> bool:
         return self.run.is_complete_with(((each.volume_id, each.run) for each in usable), assumed_size)

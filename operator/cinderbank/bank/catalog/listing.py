@@ -18,6 +18,7 @@ from itertools import groupby, islice
 from operator import attrgetter, itemgetter
 
 from cinderbank.bank import layout
+from cinderbank.bank.catalog.backup import MAX_CLOCK_SKEW
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
@@ -25,8 +26,8 @@ from cinderbank.bank.store.interface import ListingRow, ObjectStore, OutOfTime, 
 from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
 from cinderbank.facts import BackupCount, BackupId, VolumeId
 
-MAX_ID_CLOCK_SKEW = timedelta(days=1)
-"""The time in an ID that is further in the future is not trusted: the clocks of sites differ by less."""
+MAX_ID_CLOCK_SKEW = MAX_CLOCK_SKEW
+"""The same limit applies to the time in an ID."""
 MAX_LEAD_OVER_COMMIT = timedelta(minutes=15)
 """A backup begins before it is committed, and S3 refuses a client whose clock differs by more than this."""
 _BY_ID = attrgetter("backup_id")

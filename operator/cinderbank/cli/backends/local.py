@@ -85,7 +85,9 @@ class LocalBackend:
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier_runs: list[FileRecords] | None = None
-        self.source = BankSource(lambda: self._bank, arguments.wanted_backups)
+        self.source = BankSource(
+            lambda: self._bank, arguments.wanted_backups, lambda: describe_connection(self._connection)
+        )
         self._ceph = ceph_files(arguments)
         if self._ceph:
             _ = self._ceph.access  # otherwise a mistyped path would only lead to another transport

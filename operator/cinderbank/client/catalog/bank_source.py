@@ -15,7 +15,7 @@ from cinderbank.bank.store.interface import OutOfTime
 from cinderbank.client.advice import explain_for_restore
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.catalog.source import BackupSource, Lookup, excluded_warnings, selector_of
-from cinderbank.client.dry_runs import run_of_named_backup
+from cinderbank.client.dry_runs import RestoreCheck, run_of_named_backup
 from cinderbank.errors import Permanent
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure
 from cinderbank.kube.objects import Raw
@@ -31,6 +31,8 @@ class BankSource:
     open_bank: Callable[[], StoredBank]
     wanted: BackupSelector
     """The site, the tags and the time of the command."""
+    describe_cloud: Callable[[], str]
+    """Names the target of the restores, also in a plan that has only problems."""
     namespace: str = ""
     _gaps: list[RunWarning] = field(default_factory=list, init=False)
 
@@ -64,7 +66,13 @@ class BankSource:
             selector = selector_of(spec)
             return self._search(spec, selector) if selector else self._find_named(spec)
         except Permanent as error:  # such as a missing key, which may concern only this volume
-            return Lookup(spec, problem=explain_for_restore(error.reason, error.message, spec, self.namespace))
+            return self._failure(spec, error.reason, error.message)
+
+    def _failure(self, spec: Raw, reason: str, message: str) -> Lookup:
+        problem = explain_for_restore(reason, message, spec, self.namespace)
+        return Lookup(
+            spec, problem=problem, check=RestoreCheck(spec=spec, cloud=self.describe_cloud(), problem=problem)
+        )
 
     def _search(self, spec: Raw, selector: BackupSelector) -> Lookup:
         bank = self.open_bank()
@@ -75,7 +83,7 @@ class BankSource:
         else:
             found = bank.history(selector)
         if isinstance(found, SelectionFailure):
-            return Lookup(spec, problem=explain_for_restore(found.reason, found.message, spec, self.namespace))
+            return self._failure(spec, found.reason, found.message)
         return Lookup(spec, found.newest, found.backups or [found.newest], found.selected.warnings)
 
     def _find_named(self, spec: Raw) -> Lookup:

@@ -31,7 +31,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.dry_runs import Checker, RestoreCheck
 from cinderbank.client.pvc import all_namespaces
 from cinderbank.client.pvc.all_namespaces import merge_plans, refused_plan
-from cinderbank.client.pvc.preflight import Preflight
+from cinderbank.client.pvc.preflight import Preflight, cloud_of_cluster_bank
 from cinderbank.client.pvc.recovery import plan_recovery
 from cinderbank.client.pvc.recovery_batches import NamespaceBatches
 from cinderbank.client.pvc.recovery_grants import RecoveryGrants
@@ -233,7 +233,14 @@ class ClusterRecovery:
     def _source(self, name: str, bank: StoredBank, operator: BackupSource | None = None) -> NamespaceSource:
         request = self._request
         wanted = BackupSelector(site=request.site, tags=dict(request.tag), as_of=request.as_of)
-        return NamespaceSource(lambda: bank, wanted, name, backups=self._points[name], operator=operator)
+        return NamespaceSource(
+            lambda: bank,
+            wanted,
+            partial(cloud_of_cluster_bank, self._name),
+            name,
+            backups=self._points[name],
+            operator=operator,
+        )
 
     def _preview_namespace(self, operator: ClusterBackend) -> RecoveryPlan:
         name = operator.namespace

@@ -63,7 +63,7 @@ class Preflight:
         bank_name = named["bankRef"]["name"]
         check = RestoreCheck(
             spec=spec,
-            cloud=f"that of ClusterBackupBank {bank_name}",
+            cloud=cloud_of_cluster_bank(bank_name),
             bank_name=bank_name,
             backup=Backup.of(about),
             source=view_as(SourceVolume, {"id": about.volume_id, "name": about.volume_name}),
@@ -115,6 +115,10 @@ class Preflight:
             message = f'this site has no availability zone "{zone}" for the volume; --map-zone chooses its substitute'
             warnings.append(RunWarning("AvailabilityZoneSubstituted", message))
         return replace(placement, warnings=tuple(warnings))
+
+
+def cloud_of_cluster_bank(name: str) -> str:
+    return f"that of ClusterBackupBank {name}"
 
 
 def read_preflight(cluster: Cluster, name: str, standby: str | None) -> Preflight:

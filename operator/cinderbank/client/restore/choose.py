@@ -60,9 +60,10 @@ def choose(source: BackupSource, selection: Selection) -> Chosen:
         chosen = _choose_for_rollback(source, restores, request, selection.optional)
     else:
         chosen = Chosen(restores, choose_backups(histories_of(restores), _mode_of(request), selection.with_moves))
-    restores = [_with_chosen_backup(each, chosen.choice) for each in with_refusals(chosen.restores, chosen.choice)]
+    choice = chosen.choice
+    explained = with_run_warnings(with_refusals(chosen.restores, choice), choice, request)
     settled = [PlannedRestore(label, spec) for label, spec in selection.settled.items()]
-    return Chosen([*settled, *with_run_warnings(restores, chosen.choice, request)], chosen.choice)
+    return Chosen([*settled, *(_with_chosen_backup(each, choice) for each in explained)], choice)
 
 
 def histories_of(restores: Sequence[PlannedRestore]) -> dict[str, list[Backup]]:

@@ -351,7 +351,7 @@ def test_a_repeat_names_the_backup_of_a_volume_that_a_restored_server_has_lost(n
 
 
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
-    monkeypatch.setattr("cinderbank.cli.backends.local.MAX_SERVER_MANIFESTS", 1)
+    monkeypatch.setattr("cinderbank.client.catalog.bank_source.MAX_SERVER_MANIFESTS", 1)
     monkeypatch.setattr("cinderbank.client.catalog.from_bank.SAMPLES_PER_VOLUME", 1)
     nova.add("old[1]", image="")
     back_up(9, "--server '*'")

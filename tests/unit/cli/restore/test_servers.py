@@ -18,6 +18,7 @@ from cinderbank.client.catalog.source import Lookup
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.run_specs import backup_source
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
@@ -72,7 +73,10 @@ def test_an_incomplete_set_is_only_taken_on_request(data: list[Backup]) -> None:
 
 def test_a_set_is_complete_without_an_excluded_volume() -> None:
     [root] = run(1, "root")
-    assert chosen([replace(root, server=root.server.excluding({"data"}))]) == ("root-1", "its backup excluded /dev/vdb")
+    assert chosen([replace(root, server=ServerDescription.from_text(root.server).excluding({"data"}).to_text())]) == (
+        "root-1",
+        "its backup excluded /dev/vdb",
+    )
 
 
 def test_a_multi_attach_volume_completes_both_servers() -> None:
@@ -99,8 +103,12 @@ def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.Capture
     arguments = ServerRequest(server=["s1"], network=["new"], key_name="")
     servers = ServerRestore(arguments, members, lambda: pytest.fail("it needs no cloud"))
     restores = [
-        {"kind": "VolumeRestore", "metadata": {"name": label}, "spec": {"source": source}}
-        for label, source in servers.sources("main").items()
+        {
+            "kind": "VolumeRestore",
+            "metadata": {"name": each.backup_id},
+            "spec": {"source": backup_source("main", "a", each.backup_id)},
+        }
+        for each in members
     ]
     assert servers.finish(restores) == 1
     assert shlex.split(capsys.readouterr().err.splitlines()[-1])[4:] == [

@@ -62,7 +62,9 @@ WITH_ROOT = backup("db", 0, volumes=f"{ROOT} d")
 
 
 def described(rows, **fields):
-    return [row._replace(server=row.server.model_copy(update=fields)) for row in rows]
+    return [
+        replace(row, server=ServerDescription.from_text(row.server).model_copy(update=fields).to_text()) for row in rows
+    ]
 
 
 def only_volume(server, hour, volume="d"):
