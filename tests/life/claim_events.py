@@ -101,14 +101,11 @@ def undo_a_rollback(life):
     return True
 
 
-def _lose_the_cluster(life, *, with_volumes, by_command=False):
-    """Returns the backups that the PVCs must get, or nothing if they cannot come back. Only the banks are recreated.
-
-    A command restores a complete run, whereas a dataSourceRef takes the newest backup of its PVC.
-    """
-    if by_command and life.promises.needs_a_decision("db"):
+def _lose_the_cluster(life, *, with_volumes):
+    """Returns the backups that the PVCs must get, or nothing if they cannot come back. Only the banks are recreated."""
+    if life.promises.needs_a_decision("db"):
         return []
-    wanted = life.promises.expected("db") if by_command else life.promises.newest("db")
+    wanted = life.promises.expected("db")
     if not life.is_calm() or len(wanted) < len(CLAIMS) or life.team.are_behind_empty_ones(wanted):
         return []
     team = life.team
@@ -132,7 +129,7 @@ def _come_back(life, wanted):
 
 
 def rebuild_with_reserved_volumes(life):
-    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5, by_command=True)):
+    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
         return False
     done = run_despite_kills(life, "restore", "--all-pvcs")
     if "Not possible: team/copy" in done.text and "ClaimInOtherBank" in done.text:  # it has only just expired

@@ -4,10 +4,11 @@ import re
 
 from cinderbank.kube.paths import pvc_path
 from tests.life import cluster_restore
-from tests.life.clock import HOUR, MINUTE
+from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster_restore import DATA
 
 RUNBOOK = ("--cluster-bank=cluster", "--site=site-a", "--same-run", "--yes", "--wait")
+REBUILT = {key: f"{content} of the rebuilt cluster" for key, content in DATA.items()}
 
 
 def prepare(clock, folder):
@@ -37,4 +38,27 @@ def in_its_own_namespace_the_user_chooses(site):
     site.run(6 * MINUTE)
     done = site.command("restore", "--all-pvcs", "-n", "team", "--site=site-a", "--same-run", "--yes", "--wait")
     assert done.code == 1 and "SelectorAmbiguous" in done.text, done.text
+    assert not site.restored()
+
+
+def _rebuild_with_empty_volumes(site):
+    site.fail_over(bank={"site": "site-a"})
+    for (namespace, name), content in REBUILT.items():
+        site.add_pvc(namespace, name, content)
+    site.run(DAY, may_doze=True)
+    site.back_up_all()
+    assert site.summary["pvcs"]["protected"] == 3, site.summary
+
+
+def the_runbook_restores_a_cluster_that_was_rebuilt_under_its_site_name(site):
+    _rebuild_with_empty_volumes(site)
+    site.fail_over()
+    site.restore(*RUNBOOK, says=["Attention:", "PVC shop/data was created again"])
+    site.sync(REBUILT)
+
+
+def under_the_same_site_name_the_user_chooses(site):
+    _rebuild_with_empty_volumes(site)
+    site.fail_over(bank={"site": "site-a"})
+    site.restore(*RUNBOOK, code=1, says=["SelectorAmbiguous"])
     assert not site.restored()

@@ -389,7 +389,7 @@ def a_recreated_namespace_at_an_idle_site_does_not_spoil_the_runbook(site):
     site.sync()
 
 
-def the_runbook_names_the_grant_for_a_lost_site_that_kept_the_earlier_owner(site):
+def _lose_a_site_that_kept_the_earlier_owner(site):
     site.fail_over()
     site.admin(f"{RUNBOOK} --site site-a")
     site.sync()
@@ -400,11 +400,27 @@ def the_runbook_names_the_grant_for_a_lost_site_that_kept_the_earlier_owner(site
     site.run(MINUTE)
     site.reuse()
     site.back_up_new_team()
+    of_new_owner = site.visible()
     site.fail_over(bank={"site": "site-c"})
-    text = site.admin(f"{RUNBOOK} --site site-b", 1).text
-    assert "cinderbank grant -n team" in text and "omit --site" not in text
+    return of_new_owner
+
+
+def the_runbook_restores_a_lost_site_that_kept_the_earlier_owner(site):
+    of_new_owner = _lose_a_site_that_kept_the_earlier_owner(site)
+    site.admin(f"{RUNBOOK} --site site-b")
+    site.admin(f"{RUNBOOK} --site site-b")
+    site.sync({("team", "data"): "orders of B"})
+    site.back_up_all()
+    site.sync_catalogs()
+    assert of_new_owner and site.visible() and site.visible().isdisjoint(of_new_owner)
+
+
+def a_namespace_that_exists_needs_a_grant_for_the_earlier_owner(site):
+    _lose_a_site_that_kept_the_earlier_owner(site)
     site.add_namespace("team")
     site.run(MINUTE)
+    text = site.admin(f"{RUNBOOK} --site site-b", 1).text
+    assert "cinderbank grant -n team" in text and "omit --site" not in text
     site.admin("grant -n team --yes")
     site.admin(f"{RUNBOOK} --site site-b")
     site.sync({("team", "data"): "orders of B"})

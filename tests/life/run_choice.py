@@ -4,14 +4,15 @@ import json
 import random
 import re
 import shlex
+from datetime import timedelta
 from functools import partial
 
 from cinderbank import lineage
-from cinderbank.kube.paths import object_path, persistent_volume_path
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.claim_commands import Shop
 from tests.life.clock import HOUR, MINUTE
-from tests.life.control_plane import PODS
+from tests.life.control_plane import PODS, STATEFUL_SETS
 from tests.life.forks import in_fork
 from tests.life.messages import mentions
 from tests.life.other_site import OtherSite
@@ -320,18 +321,76 @@ def backups_of_the_restored_pvcs_do_not_make_them_outdated(shop):
     assert "may begin" in shop.runs(RUNBOOK)
 
 
-def a_data_source_warns_of_different_runs(shop):
-    def warned_pvcs(failing):
-        _back_up(shop, "third", failing)
-        shop.lose_the_cluster()
-        shop.team.sync(fills=True)
-        shop.site.run(10 * MINUTE)
-        every = shop.site.operator._context.events._queue.queue  # no thread writes them in a simulation
-        events = (it for it in every if (it["type"], it["reason"]) == ("Warning", "BackupsOfDifferentRuns"))
-        return sorted({each["regarding"]["name"] for each in events})
+def _warnings(shop, reason):
+    """Returns the last such Event of each PVC."""
+    every = shop.site.operator._context.events._queue.queue  # no thread writes them in a simulation
+    events = (it for it in every if (it["type"], it["reason"]) == ("Warning", reason))
+    return {it["regarding"]["name"]: it["note"] for it in events if it["regarding"]["kind"] == "PersistentVolumeClaim"}
 
-    assert in_fork(partial(warned_pvcs, None)) == []
-    assert warned_pvcs("wal") == ["data-db-0", "wal"]
+
+def _populate(shop):
+    shop.lose_the_cluster()
+    shop.team.sync(fills=True)
+    shop.site.run(10 * MINUTE)
+
+
+def _create_from_policy(shop, disk):
+    source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}
+    shop.kube.create(pvc_path("team"), shop.team._claim(disk, source))
+
+
+def data_sources_of_a_group_get_one_run(shop):
+    def populate(failing, run):
+        _back_up(shop, "third", failing)
+        _populate(shop)
+        shop.has(run)
+        assert not _warnings(shop, "BackupsOfDifferentRuns")
+        return sorted(_warnings(shop, "NewerBackupPassedOver"))
+
+    assert in_fork(partial(populate, None, "third")) == []
+    assert populate("wal", "second") == ["data-db-0"]
+
+
+def data_sources_ignore_the_manual_backup_of_one_member(shop):
+    shop.runs("backup --pvc wal --wait")
+    _populate(shop)
+    shop.has("second")
+
+
+def data_sources_without_a_recent_run_stay_pending_until_the_printed_command(shop):
+    _back_up(shop, "third", "wal", runs=3)
+    _populate(shop)
+    events = _warnings(shop, "NoCommonRun")
+    assert sorted(events) == ["data-db-0", "wal"] and not shop.kube.stored(persistent_volume_path())
+    [command] = {re.search("`cinderbank ([^`]+)`", each)[1] for each in events.values()}
+    shop.runs(f"{command} --yes")
+    shop.site.run(10 * MINUTE)
+    shop.has("third", "second")
+
+
+def a_data_source_beside_live_pvcs_gets_its_newest_backup(shop):
+    _back_up(shop, "third", "data-db-0")
+    shop.write("live")
+    wal = shop.disks[1]
+    shop.kube.remove(f"{STATEFUL_SETS}/wal")
+    shop.kube.remove(f"{PODS}/wal-0")
+    shop.kube.remove(pvc_path("team", "wal"))
+    shop.site.run(6 * MINUTE)
+    _create_from_policy(shop, wal)
+    shop.team._stateful_set("wal", [], [{"persistentVolumeClaim": {"claimName": "wal"}}])
+    shop.site.run(10 * MINUTE)
+    shop.has("live", "third")
+    assert sorted(_warnings(shop, "BackupsOfDifferentRuns")) == ["wal"]
+
+
+def a_later_data_source_joins_the_run_of_the_others(shop):
+    """The first PVC has got an earlier run than the bank would give now."""
+    first_at = shop.disks[0].backups[0].at
+    shop.lose_the_cluster()
+    shop.runs(f"restore --reserve --pvc data-db-0 --as-of={first_at + timedelta(minutes=1):%FT%TZ} --yes --wait")
+    shop.team.sync(fills=True)
+    shop.site.run(10 * MINUTE)
+    shop.has("first")
 
 
 prepare = Shop

@@ -10,9 +10,11 @@ PARENT = "ClusterBackupBank"
 
 
 class ReplaceableCluster(SharedCluster):
+    is_replaced = False
+
     def create(self, kind, namespace, name, spec, **metadata):
         """Serve the bucket of a recovery site on loopback, because the CLI reads it. The server ends with the scene."""
-        if kind == PARENT and spec["bank"]["site"] != "site-a":
+        if kind == PARENT and (self.is_replaced or spec["bank"]["site"] != "site-a"):
             bucket = spec["bank"]["s3"]["bucket"]
             server = s3_server.S3Server(self.stores[bucket])
             server.bucket, server.secrets = bucket, [SECRETS["bank"]["secret-access-key"].decode()]
@@ -24,5 +26,6 @@ class ReplaceableCluster(SharedCluster):
     def fail_over(self, name="cluster", **changes):
         """Lose the cluster, and apply the manifest in a new one. The operator has not seen it yet."""
         self.new_cluster()
+        self.is_replaced = True
         self.cloud.volumes.clear()
         self.create(PARENT, "", name, deep_merge(deep_merge(SPEC, {"bank": {"site": "site-b"}}), changes))

@@ -40,7 +40,9 @@ def find_visibility(bank: StoredBank, tenure: Tenure, stored: list[Succession]) 
     for each in sorted(stored, key=lambda each: each.since):
         if tenure.is_lifted(each):
             continue
-        if _has_backups(store, bank.site, tenure.created_at, until=each.since):
+        if tenure.continues_predecessor_of(each):
+            later_owners.append(each.namespace_uid)  # it has recovered a site that the change did not reach
+        elif _has_backups(store, bank.site, tenure.created_at, until=each.since):
             # A namespace that made backups before the change continues the earlier owner, for example after a move.
             later_owners.append(each.namespace_uid)
         else:

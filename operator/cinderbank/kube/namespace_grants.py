@@ -23,6 +23,7 @@ from cinderbank.ports.visibility import Grant, Tenure
 NAMESPACE_LABEL = f"{GROUP}/namespace"
 """On a record: the name that it is about."""
 _FIRST, _GRANTED, _KEPT, _CLUSTER = "firstUID", "grantedUID", "keptSuccessors", "cluster"
+_LATER = "laterOwners"
 
 
 @dataclass(frozen=True)
@@ -61,12 +62,17 @@ class NamespaceGrants:
                 has_predecessor = True
             if data.get(_GRANTED) == metadata.uid:
                 granted_at = AnyKind(record).metadata.creation_timestamp or EPOCH
-                grants.append(Grant(granted_at, frozenset(data.get(_KEPT, "").split())))
+                kept = frozenset(data.get(_KEPT, "").split())
+                grants.append(Grant(granted_at, kept, frozenset(data.get(_LATER, "").split())))
         return Tenure(metadata.name, metadata.uid, metadata.creation_timestamp or EPOCH, has_predecessor, tuple(grants))
 
-    def grant(self, name: str, uid: str, kept: Collection[str], *, dry_run: bool = False) -> None:
-        """Grant the earlier backups to the Namespace with this UID; see `Grant.kept`. Raises Forbidden for a team."""
+    def grant(
+        self, name: str, uid: str, kept: Collection[str], later_owners: Collection[str] = (), *, dry_run: bool = False
+    ) -> None:
+        """Grant the earlier backups to the Namespace with this UID; see `Grant`. Raises Forbidden for a team."""
         data = {_GRANTED: uid, _KEPT: " ".join(sorted(kept))}
+        if later_owners:
+            data[_LATER] = " ".join(sorted(later_owners))
         self._create(f"grant-{name}.{secrets.token_hex(4)}", name, data, "?dryRun=All" if dry_run else "")
 
     @property

@@ -75,10 +75,12 @@ class Grant:
     at: datetime
     kept: frozenset[str] = frozenset()
     """The UIDs of the new owners whose predecessors stay hidden."""
+    later_owners: frozenset[str] = frozenset()
+    """The UIDs of the new owners that stay hidden themselves, because the Namespace continues their predecessor."""
 
     def lifts(self, succession: Succession) -> bool:
         """A grant knows nothing of a later change of the owner."""
-        return succession.since <= self.at and succession.namespace_uid not in self.kept
+        return succession.since <= self.at and succession.namespace_uid not in self.kept | self.later_owners
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,3 +96,6 @@ class Tenure:
 
     def is_lifted(self, succession: Succession) -> bool:
         return any(each.lifts(succession) for each in self.grants)
+
+    def continues_predecessor_of(self, succession: Succession) -> bool:
+        return any(succession.namespace_uid in each.later_owners for each in self.grants)

@@ -85,6 +85,10 @@ class OperatorBackend:
     def bank_name(self) -> str:
         return BackupBank(self._bank).metadata.name
 
+    @property
+    def site(self) -> str:
+        return BackupBank(self._bank).spec.site
+
     @cached_property
     def credentials(self) -> Raw:
         return dict(self._arguments.credentials or self.cluster.credentials(self._bank))

@@ -78,6 +78,7 @@ class _NamespaceBackend:
 
     operator: ClusterBackend
     bank_name: str
+    site: str
     source: BackupSource
     checker: Checker
 
@@ -274,7 +275,9 @@ class ClusterRecovery:
             def check_from_here(specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
                 return {label: self._preflight.check(bank, name, spec) for label, spec in specs.items()}
 
-            backend = _NamespaceBackend(operator, self._name, self._source(name, bank), check_from_here)
+            backend = _NamespaceBackend(
+                operator, self._name, self._spec.bank.site, self._source(name, bank), check_from_here
+            )
             plan = plan_recovery(backend, self._request)
         return replace(plan, warnings=[*notes, *plan.warnings])
 
@@ -286,7 +289,9 @@ class ClusterRecovery:
             bank.open()
             visible = restrict(bank, self._visibilities[name])
             source = self._source(name, visible, operator.source)
-            plan = plan_recovery(_NamespaceBackend(operator, self._name, source, operator.check), self._request)
+            plan = plan_recovery(
+                _NamespaceBackend(operator, self._name, self._spec.bank.site, source, operator.check), self._request
+            )
         confirmed = {row["claim"]: row["backupID"] for row in self._plans[name].rows}
         if changed := [it["claim"] for it in plan.rows if confirmed.get(it["claim"]) not in (None, it["backupID"])]:
             message = f"these PVCs would get other backups than you confirmed: {format_names(changed)}"

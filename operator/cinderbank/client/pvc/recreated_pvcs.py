@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from cinderbank.api.view import AnyKind
 from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.name_resolution import MAX_COPY_LAG
 from cinderbank.bank.catalog.selector import choose
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.restore.backend import ClusterBackend
@@ -47,20 +48,30 @@ def find_recreated_pvc(
     tags = {**dict(request.tag), PVC_NAMESPACE_TAG: pvc[0], PVC_NAME_TAG: pvc[1]}
     of_site = [each for each in catalog if each.key.site == request.site]
     rivals = choose(of_site, BackupSelector(tags=tags, as_of=request.as_of)).rivals
-    if not _had_the_pvc_in_turn(rivals):
+    if len(rivals) < 2 or not all(map(_was_bound, rivals)):
         return None
+    if len({each.owner for each in rivals}) > 1:
+        if not _is_of_later_cluster(rivals, of_site):
+            return None  # two clusters may share the site name, and only a person knows which is meant
+        if backend.site == request.site:
+            return None  # this may be the rebuilt cluster itself, whose applications were started before their data
     if _may_still_exist(backend.cluster, pvc[0], rivals[0].owner):
         return None  # nothing was lost but the PVC's data, so the user may well want the earlier volume
     return RecreatedPvc(last=rivals[0], earlier=rivals[1])
 
 
-def _had_the_pvc_in_turn(rivals: Sequence[Backup]) -> bool:
-    """Return True if one namespace has seen each volume bound to the PVC. Two clusters that share a site name, or a
-    cluster that was rebuilt with empty volumes, have other namespaces."""
-    owners = {each.owner for each in rivals}
-    if len(rivals) < 2 or len(owners) > 1:
-        return False
-    return rivals[0].owner.startswith(NAMESPACE_UID_TAG) and all(PVC_NAME_TAG in each.tags for each in rivals)
+def _was_bound(backup: Backup) -> bool:
+    """Return True if a namespace has seen the volume bound to the PVC."""
+    return backup.owner.startswith(NAMESPACE_UID_TAG) and PVC_NAME_TAG in backup.tags
+
+
+def _is_of_later_cluster(rivals: Sequence[Backup], catalog: Sequence[Backup]) -> bool:
+    """Return True if the namespace of the newest rival began after the others had ended, as in a cluster that was
+    rebuilt under the same site name. The others must have missed a daily run since."""
+    last = rivals[0]
+    began_at = min(each.at for each in catalog if each.owner == last.owner)
+    ended_at = max(each.at for each in rivals if each.owner != last.owner)
+    return ended_at < began_at and last.at - ended_at > MAX_COPY_LAG
 
 
 def _may_still_exist(cluster: Cluster, namespace: str, owner: str) -> bool:

@@ -43,5 +43,9 @@ class ClusterBackend(PlanningBackend, Protocol):
     @property
     def cluster(self) -> Cluster: ...
 
+    @property
+    def site(self) -> str:
+        """The name under which this cluster writes to the bank."""
+
     def for_bank(self, namespace: str, bank: str | None) -> ClusterBackend:
         """Return the backend for another BackupBank of this cluster; without a name, for the default one."""
