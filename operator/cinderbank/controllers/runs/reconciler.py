@@ -142,10 +142,7 @@ class RunReconciler(ABC):
         def request() -> Any:
             return self.request(key, spec, source, lambda: identity.deleting and self._is_torn_down(key, raw))
 
-        records = self.records(key, raw)
-        if is_image_in_use(memory):
-            restore = VolumeRestore(raw)
-            records = ImageLeavingRecords(records, restore, partial(self._context.left.keep_image, restore))
+        records = self._records_of_step(key, raw, memory)
         source = NamedBackup(memory.backup_id or BackupId(""), "")
         if not identity.deleting and self._is_idle(raw, Record(identity, request(), memory)):
             self.forget(key)
@@ -218,6 +215,13 @@ class RunReconciler(ABC):
             # There is nothing to see yet. The runner wakes the object when the job begins to work, or ends.
             return replace(result, requeue_after_seconds=POLL_SECONDS)
         return result
+
+    def _records_of_step(self, key: Key, raw: Raw, memory: Memory) -> Records:
+        records = self.records(key, raw)
+        if not is_image_in_use(memory):
+            return records
+        restore = VolumeRestore(raw)
+        return ImageLeavingRecords(records, restore, partial(self._context.left.keep_image, restore))
 
     def _reset_backoff(self, key: Key, memory: M, access: object = ()) -> M:
         """Return `memory` without its back-off if the cloud or the bank could not be opened before, the bank cannot now,
