@@ -71,7 +71,7 @@ SIDE_BY_SIDE = {
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
     "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py", "tests/unit/bank/object_lock/test_active_attacker.py"),
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
-    "shell": pytest("tests/e2e/test_without_kubernetes.py"),
+    "shell": pytest("tests/e2e/test_without_kubernetes.py", "tests/unit/cli/backends/test_leftovers.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/crash/test_ceph.py", "tests/e2e/test_quota.py"),
     "installed": pytest("tests/e2e/test_installed.py"),
