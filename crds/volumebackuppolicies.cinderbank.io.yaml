@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c555fa3a1cdc9676
+    cinderbank.io/schema-hash: 634997acf6cc717a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1225,6 +1225,10 @@ spec:
                 format: date-time
               lastSuccessTime:
                 description: When the last good backup was completed.
+                type: string
+                format: date-time
+              resumeTime:
+                description: When the last suspension of the namespace ended.
                 type: string
                 format: date-time
               missedRuns:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 0439156e7fdc66da
+    cinderbank.io/schema-hash: 2824c3dff73ff1d7
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1278,6 +1278,19 @@ spec:
                       guessed:
                         description: True if the evidence is weak.
                         type: boolean
+                  request:
+                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
+                      gives it to a PVC that it creates.
+                    type: string
+                    maxLength: 32
+                  reclaimPolicy:
+                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
+                      set if the backup decides the policy.
+                    type: string
+                    enum:
+                    - Delete
+                    - Retain
+                    - Inherit
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5aaf363c481c8088
+    cinderbank.io/schema-hash: 6967f91f65fc57e6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -113,8 +113,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: What to restore, and its new properties. Only onDelete and cancel can be changed
-              later.
+            description: What to restore, and its new properties. Only onDelete, extendToGiB and cancel
+              can be changed later.
             type: object
             required:
             - source
@@ -446,7 +446,8 @@ spec:
                         maxItems: 4
                       volumeMode:
                         description: 'Volume mode of the PVC: Filesystem or Block. Defaults to that of
-                          the existing PVC, then to that of the backed-up PVC, then to Filesystem.'
+                          the existing PVC, then to that of the backed-up PVC, then to Filesystem. Unless
+                          you set it, a backup in which no file system is found is not restored as Filesystem.'
                         type: string
                         enum:
                         - Filesystem
@@ -465,8 +466,9 @@ spec:
                         - btrfs
                       reclaimPolicy:
                         description: 'What happens to the Cinder volume when the PVC is deleted: Retain
-                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
-                          else that of the StorageClass, else Retain.'
+                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume.
+                          Otherwise a PVC with the name of the backed-up one gets the policy that the
+                          backup records, or else Retain. A copy under another name gets that of the StorageClass.'
                         type: string
                         default: Retain
                         enum:
@@ -629,6 +631,14 @@ spec:
                 type: string
                 maxLength: 255
                 minLength: 1
+              extendToGiB:
+                description: With the mode Reserve, extends the reserved volume to this size, for a PVC
+                  that was enlarged after its backup. It can be changed until the PVC is bound, and never
+                  shrinks the volume. `cinderbank extend` sets it.
+                type: integer
+                format: int64
+                maximum: 16777216
+                minimum: 1
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -751,6 +761,10 @@ spec:
               rule: '!has(self.source.bank) || !has(self.source.bank.emptyIfNone) || (has(self.target)
                 && has(self.target.persistentVolumeClaim) && has(self.target.persistentVolumeClaim.mode)
                 && self.target.persistentVolumeClaim.mode == ''Reserve'')'
+            - message: extendToGiB needs target.persistentVolumeClaim with the mode Reserve
+              rule: '!has(self.extendToGiB) || (has(self.target) && has(self.target.persistentVolumeClaim)
+                && has(self.target.persistentVolumeClaim.mode) && self.target.persistentVolumeClaim.mode
+                == ''Reserve'')'
             - fieldPath: .timeouts
               message: timeouts cannot be changed; create a new VolumeRestore instead
               rule: has(self.timeouts) == has(oldSelf.timeouts) && (!has(self.timeouts) || self.timeouts
@@ -1175,6 +1189,19 @@ spec:
                       guessed:
                         description: True if the evidence is weak.
                         type: boolean
+                  request:
+                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
+                      gives it to a PVC that it creates.
+                    type: string
+                    maxLength: 32
+                  reclaimPolicy:
+                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
+                      set if the backup decides the policy.
+                    type: string
+                    enum:
+                    - Delete
+                    - Retain
+                    - Inherit
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string
@@ -1881,6 +1908,12 @@ spec:
                     description: When the replacement of the volume last made progress.
                     type: string
                     format: date-time
+                  capacityGiB:
+                    description: With the mode Reserve, the largest PVC that can bind to the reserved
+                      volume. It is 0 while that is extended.
+                    type: integer
+                    format: int64
+                    minimum: 0
               sizeGiB:
                 description: Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB
                   or the size of the backup.

@@ -105,6 +105,7 @@ ALONE = {
         "-s",
         "tests/e2e/test_cluster_bank.py",
         "tests/e2e/test_cluster_bank_defaults.py",
+        "tests/e2e/test_cluster_bank_recovery.py",
         "tests/e2e/test_cluster_bank_tasks.py",
         "tests/e2e/test_cluster_bank_stolen_keys.py",
     ),

@@ -30,6 +30,70 @@ spec:
     message: cinderbank may delete only its own PersistentVolumes
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
+# Kubernetes would provision an empty volume for such a PVC (docs/reference/pvcs.md).
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-reservation-guard
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  # With Fail, a missing CRD would block every PVC of the cluster.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: cinderbank.io/v1alpha1
+    kind: VolumeRestore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumeclaims"]
+      operations: ["CREATE"]
+  matchConditions:
+  - name: is-reserved  # no volume is provisioned for a PVC that names one
+    expression: >-
+      params.?status.?persistentVolumeClaim.?name.orValue('') == object.metadata.name
+      && params.spec.target.persistentVolumeClaim.?mode.orValue('') == 'Reserve'
+      && !params.spec.?dryRun.orValue(false) && !has(params.status.outcome) && object.spec.?volumeName.orValue('') == ''
+  variables:
+  - name: reserved
+    expression: params.status.persistentVolumeClaim
+  - name: capacityGiB  # the planned size, until the volume is reserved
+    expression: >-
+      params.status.?swap.?capacityGiB.orValue(params.status.?sizeGiB.orValue(params.spec.target.?sizeGiB.orValue(
+      (params.status.?sizeBytes.orValue(0) + 1073741823) / 1073741824)))
+  - name: requestedGiB
+    expression: >-
+      int((quantity(string(dyn(object.spec).resources.requests.storage)).asApproximateFloat() + 1073741823.0) / 1073741824.0)
+  - name: restore
+    expression: "'restore/' + params.metadata.name + ' -n ' + request.namespace"
+  validations:
+  - expression: variables.capacityGiB > 0
+    messageExpression: >-
+      'the restored volume of this PVC is being extended. Try again, or see `cinderbank describe ' + variables.restore + '`'
+    reason: Forbidden
+  - expression: variables.requestedGiB <= variables.capacityGiB
+    messageExpression: >-
+      'this PVC would get an empty volume, because its restored one has only ' + string(variables.capacityGiB)
+      + ' GiB. Run `cinderbank extend ' + variables.restore + ' --size-gib ' + string(variables.requestedGiB) + '`, and try again'
+    reason: Forbidden
+  - expression: >-
+      object.spec.?volumeMode.orValue('Filesystem') == variables.reserved.?volumeMode.orValue('Filesystem')
+      && object.spec.accessModes.all(mode, mode in variables.reserved.accessModes)
+    messageExpression: >-
+      'this PVC would get an empty volume, because its restored one has the volumeMode '
+      + variables.reserved.?volumeMode.orValue('Filesystem') + ' and the accessModes ' + variables.reserved.accessModes.join(', ')
+      + '. Request those, or run `cinderbank cancel ' + variables.restore
+      + '` and restore again with other values in target.persistentVolumeClaim'
+    reason: Forbidden
+  - expression: object.spec.?volumeAttributesClassName.orValue('') == ''
+    message: >-
+      this PVC would get an empty volume, because its restored one has no volumeAttributesClassName. Set that field once the
+      PVC is bound
+    reason: Forbidden
+---
+# Source: cinderbank/templates/persistent-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -40,6 +104,23 @@ metadata:
 spec:
   policyName: cinderbank-persistent-volumes
   validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/persistent-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-reservation-guard
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-reservation-guard
+  validationActions: ["Deny"]
+  paramRef:  # the VolumeRestores in the namespace of the PVC
+    selector:
+      matchExpressions:
+      - {key: cinderbank.io/guard, operator: NotIn, values: ["off"]}
+    parameterNotFoundAction: Allow
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
 # PersistentVolumes belong to no namespace, so no Role can grant these.

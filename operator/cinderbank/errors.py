@@ -139,7 +139,7 @@ BAD_DATA_REASONS = frozenset({"DataCorrupt", "BackupDamaged", "ContentHashMismat
 
 MANUAL_ACTION_REASONS = frozenset(
     {"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "JobRefused", "QuotaTooSmall", "TLSNotTrusted"}
-    | {"ClaimHasOtherVolume", "ClaimIncompatible", "ReplaceForbidden", "SwapBroken"}
+    | {"ClaimHasOtherVolume", "ClaimIncompatible", "ReplaceForbidden", "SwapBroken", "VolumeNotExtended"}
 )
 """Reasons of errors that are retried, but hardly ever go away before someone has corrected something."""
 

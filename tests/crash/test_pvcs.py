@@ -12,11 +12,13 @@ from cinderbank.facts import GIB
 from cinderbank.restore.steps import OnDelete, PvcRequest
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from cinderbank.runs.pvc.interface import NewPersistentVolume, NewPvc, PvcVolume, ReclaimPolicy, VolumeMode, pvc_to_tags
+from cinderbank.runs.pvc.storage_class import StorageClassFacts
 from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, crash_points, run
 from tests.crash.test_failures import conditions_of
 from tests.crash.test_restore import assert_nothing_left
+from tests.fakes.bank import EXT4_START
 from tests.sweeps import sample_and_all, sampled
 
 VOLUME_ID = "0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01"
@@ -259,6 +261,57 @@ def test_raw_data_never_gets_into_a_claim_with_a_file_system_unasked() -> None:
     assert_nothing_left(simulation)
 
 
+@pytest.mark.parametrize(
+    ("start", "fs_type"),
+    [(EXT4_START, "ext4"), (b"XFSB", "xfs"), (bytes(0x10040) + b"_BHRfS_M", "btrfs"), (b"LUKS", None), (b"", None)],
+    ids=["ext4", "xfs", "btrfs", "luks", "zeros"],
+)
+def test_a_backup_without_a_claim_is_mounted_only_with_a_file_system(start: bytes, fs_type: str | None) -> None:
+    simulation = simulated()
+    simulation.bank.sessions[BACKUP_ID].start = start
+    run(simulation)
+    if fs_type is None:
+        assert outcome_of(simulation) == (Phase.FAILED, "ClaimIncompatible")
+        assert_gone(simulation)
+    else:
+        assert simulation.claims.volumes[PERSISTENT_VOLUME].fs_type == fs_type
+
+
+def test_raw_data_gets_a_claim_with_the_mode_block() -> None:
+    simulation = simulated(PvcRequest("data", volume_mode=VolumeMode.BLOCK))
+    simulation.bank.sessions[BACKUP_ID].start = b"raw"
+    run(simulation)
+    assert_claimed(simulation)
+
+
+def test_a_salvaged_volume_without_its_superblock_is_not_mounted() -> None:
+    simulation = simulated(salvage=True)
+    simulation.bank.sessions[BACKUP_ID].tags = pvc_to_tags(PvcVolume("data", ""), "shop")
+    simulation.bank.sessions[BACKUP_ID].start = b""
+    run(simulation)
+    assert outcome_of(simulation) == (Phase.FAILED, "ClaimIncompatible")
+
+
+@pytest.mark.parametrize(
+    ("recorded", "expected"),
+    [
+        (PvcVolume("data", ""), ("1Gi", 1, "Retain")),
+        (PvcVolume("other", ""), ("1Gi", 1, "Delete")),
+        (PvcVolume("data", "", request="500Mi", reclaim_policy=ReclaimPolicy.DELETE), ("500Mi", 1, "Delete")),
+        (PvcVolume("data", "", request="5G", reclaim_policy=ReclaimPolicy.RETAIN), ("5G", 5, "Retain")),
+        (PvcVolume("other", "", request="-1Gi", reclaim_policy=ReclaimPolicy.RETAIN), ("1Gi", 1, "Delete")),
+    ],
+    ids=["older backup", "its copy", "recorded", "expansion was pending", "copy with a bad request"],
+)
+def test_the_request_and_the_policy_come_back(recorded: PvcVolume, expected: tuple[str, int, str]) -> None:
+    simulation = simulated(PvcRequest("data", "fast", reclaim_policy=ReclaimPolicy.INHERIT))
+    simulation.claims.classes = {"fast": StorageClassFacts("fast", deletes=True)}
+    simulation.bank.sessions[BACKUP_ID].tags = pvc_to_tags(recorded, "shop")
+    run(simulation)
+    volume = simulation.claims.volumes[PERSISTENT_VOLUME]
+    assert (simulation.claims.claims["data"].request, volume.size_gib, volume.reclaim_policy) == expected
+
+
 @pytest.mark.parametrize(("mode", "asked"), [(VolumeMode.BLOCK, VolumeMode.FILESYSTEM), (VolumeMode.FILESYSTEM, None)])
 def test_a_file_system_does(mode: VolumeMode, asked: VolumeMode | None) -> None:
     simulation = backed_up_as(mode, PvcRequest("data", volume_mode=asked))
@@ -384,6 +437,7 @@ def assert_of_the_claim(simulation: BackupSimulation) -> None:
         "cinderbank.io/pvc-storage-class": "fast",
         "cinderbank.io/pvc-access-modes": "ReadWriteOnce",
         "cinderbank.io/pvc-volume-mode": "Filesystem",
+        "cinderbank.io/pvc-reclaim-policy": "Retain",
         "cinderbank.io/pvc-fs-type": "xfs",
         "cinderbank.io/pvc-metadata-0": "{}",
     }

@@ -24,6 +24,8 @@ from tests.fakes.clock import START
 from tests.fakes.contents import content_format
 from tests.fakes.faults import Faults
 
+EXT4_START = bytes(0x438) + b"\x53\xef"
+
 
 @dataclass
 class Session:
@@ -41,6 +43,7 @@ class Session:
     transport: str | None = None
     tags: dict[str, str] = field(default_factory=dict)
     key: KeyManagerSecret | None = None
+    start: bytes = EXT4_START
 
 
 def sha512_of(content: str) -> str:
@@ -196,6 +199,10 @@ class FakeBank:
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
         self.faults.read("find_chunks")
         return self.chunks
+
+    def read_start(self, site: str, backup_id: BackupId, count_bytes: int) -> bytes:
+        self.faults.read("read_start")
+        return self.sessions[backup_id].start[:count_bytes].ljust(count_bytes, b"\0")
 
     def _describe(self, backup_id: str, session: Session) -> BackupDescription:
         source = session.source

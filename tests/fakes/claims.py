@@ -20,6 +20,7 @@ from cinderbank.runs.pvc.interface import (
     ReclaimPolicy,
     RollbackChecks,
     has_volume,
+    request_bytes,
 )
 from cinderbank.runs.pvc.metadata import PvcMetadata
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
@@ -152,7 +153,8 @@ class FakeClaims:
                 storage_class=wanted.claim.storage_class,
                 access_modes=wanted.claim.access_modes,
                 volume_mode=wanted.claim.volume_mode,
-                requested_bytes=wanted.size_gib * GIB,
+                requested_bytes=request_bytes(wanted.claim.request) or wanted.size_gib * GIB,
+                request=wanted.claim.request or f"{wanted.size_gib}Gi",
                 labels={**metadata.labels, RESTORE_TAG: wanted.restore_uid},
                 annotations=metadata.annotations,
                 restore_uid=wanted.restore_uid,
@@ -160,6 +162,10 @@ class FakeClaims:
                 is_managed_by_restore=True,
             )
         return made.uid
+
+    def claim_refusal(self, wanted: NewPvc) -> str:
+        self.faults.read("claim_refusal")
+        return self.checks.refusal
 
     def delete_persistent_volume(self, name: str, uid: str) -> None:
         with self.faults.effect("delete_persistent_volume"):

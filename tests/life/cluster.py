@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
 
 import urllib3
+from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import ALL_RESOURCES
@@ -63,6 +64,26 @@ def with_defaults(value, schema):
     fields = schema["properties"]
     defaults = {name: each["default"] for name, each in fields.items() if "default" in each}
     return {name: with_defaults(each, fields[name]) for name, each in (defaults | value).items() if each is not None}
+
+
+def _reservation_refusal(restore, asked):
+    """`cinderbank.reservationGuard` of deploy/chart/templates/_permissions.tpl."""
+    if asked.get("volumeName"):
+        return ""
+    status, reserved = restore["status"], restore["status"]["persistentVolumeClaim"]
+    backup_gib = math.ceil(status.get("sizeBytes", 0) / 2**30)
+    planned_gib = status.get("sizeGiB") or restore["spec"]["target"].get("sizeGiB") or backup_gib
+    capacity_gib = status.get("swap", {}).get("capacityGiB", planned_gib)
+    requested_gib = math.ceil(parse_quantity(asked["resources"]["requests"]["storage"]) / 2**30)
+    words = f"restore/{restore['metadata']['name']} -n {restore['metadata']['namespace']}"
+    if not capacity_gib:
+        return "the restored volume of this PVC is being extended"
+    if requested_gib > capacity_gib:
+        return f"Run `cinderbank extend {words} --size-gib {requested_gib}`, and try again"
+    has_mode = asked.get("volumeMode", "Filesystem") == reserved.get("volumeMode", "Filesystem")
+    if not has_mode or not {*asked["accessModes"]} <= {*reserved["accessModes"]}:
+        return f"Request those, or run `cinderbank cancel {words}`"
+    return "its restored one has no volumeAttributesClassName" if asked.get("volumeAttributesClassName") else ""
 
 
 class Objects(dict):
@@ -127,21 +148,25 @@ class Cluster(FakeKube):
         return super().create(path, {**body, "metadata": metadata})
 
     def guard(self, path, body):
-        """deploy/chart/templates/swap-guard.yaml, which tests/integration/test_swap_guard.py runs on a real API server."""
+        """The admission policies of PVCs, which tests/integration/test_swap_guard.py runs on a real API server."""
         if "/persistentvolumeclaims" not in path or not self.has_guard:
             return
         claim = body["metadata"]
         for restore in self.stored(kind_path("VolumeRestore", path.split("/")[-2])):
             about, spec, status = restore["metadata"], restore["spec"], restore["status"]
-            target = spec.get("target", {}).get("persistentVolumeClaim", {})
             if (
-                (target.get("mode"), target.get("name")) == ("Replace", claim["name"])
-                and "persistentVolumeClaim" in status
-                and not (spec.get("dryRun") or "outcome" in status)
-                and about.get("labels", {}).get("cinderbank.io/guard") != "off"
-                and claim.get("labels", {}).get("cinderbank.io/restore-uid") != about["uid"]
+                status.get("persistentVolumeClaim", {}).get("name") != claim["name"]
+                or spec.get("dryRun")
+                or "outcome" in status
+                or about.get("labels", {}).get("cinderbank.io/guard") == "off"
             ):
+                continue
+            mode = spec["target"]["persistentVolumeClaim"].get("mode")
+            if mode == "Replace" and claim.get("labels", {}).get("cinderbank.io/restore-uid") != about["uid"]:
                 raise Forbidden("ValidatingAdmissionPolicy 'cinderbank-swap-guard' denied request", status_code=403)
+            if mode == "Reserve" and (refusal := _reservation_refusal(restore, body["spec"])):
+                message = f"ValidatingAdmissionPolicy 'cinderbank-reservation-guard' denied request: {refusal}"
+                raise Forbidden(message, status_code=403)
 
     def get(self, path):
         return self.objects.get(path)

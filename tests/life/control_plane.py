@@ -6,6 +6,8 @@ operator sees the states in between. All Pods are in the namespace `team`, on on
 
 import math
 
+from kubernetes.utils.quantity import parse_quantity
+
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
 from tests.life.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
@@ -39,7 +41,8 @@ def _noted(raw):
 
 
 def _gib(claim):
-    return int(claim["spec"]["resources"]["requests"]["storage"].removesuffix("Gi"))
+    """The driver rounds up."""
+    return math.ceil(parse_quantity(claim["spec"]["resources"]["requests"]["storage"]) / 2**30)
 
 
 def _is_for(volume, claim):
@@ -103,6 +106,14 @@ class ControlPlane:
         if claim is None or claim["status"]["phase"] != "Bound":
             return None
         return self.kube.get(persistent_volume_path(claim["spec"]["volumeName"]))
+
+    def enlarge(self, namespace, claim_name, request):
+        """A user raises the request of a bound claim, and external-resizer extends its volume."""
+        change = {"spec": {"resources": {"requests": {"storage": request}}}}
+        gib = _gib(self.kube.merge_patch(pvc_path(namespace, claim_name), change))
+        volume = self.volume_of(claim_name, namespace)
+        self.cloud.volumes[volume["spec"]["csi"]["volumeHandle"]].size_gib = gib
+        self.kube.merge_patch(persistent_volume_path(name_of(volume)), {"spec": {"capacity": {"storage": f"{gib}Gi"}}})
 
     def _again(self, seconds):
         self.due = min(self.due, self.clock.seconds + seconds)
@@ -226,7 +237,7 @@ class ControlPlane:
             csi["fsType"] = of_class["parameters"]["csi.storage.k8s.io/fstype"]
         made = {field: spec[field] for field in ("storageClassName", "accessModes", "volumeMode")} | {
             "csi": csi,
-            "capacity": spec["resources"]["requests"],
+            "capacity": {"storage": f"{_gib(claim)}Gi"},
             "persistentVolumeReclaimPolicy": of_class["reclaimPolicy"],
             "claimRef": {field: claim["metadata"][field] for field in ("namespace", "name", "uid")},
         }

@@ -126,6 +126,45 @@ def a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
     _has_moved(sites, "team")
 
 
+def a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(sites):
+    a, b = sites.a, sites.b
+    b.plane.enlarge("team", "data", "1500Mi")
+    retained = persistent_volume_path(b.plane.volume_of("data")["metadata"]["name"])
+    b.kube.merge_patch(retained, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    sites.runs("suspend -n team --context b")
+    sites.run(3 * DAY, may_doze=True)
+    sites.runs(TEAM)
+    requests = [a.kube.get(pvc_path("team", it))["spec"]["resources"]["requests"]["storage"] for it in ("data", "wal")]
+    policies = [a.plane.volume_of(it)["spec"]["persistentVolumeReclaimPolicy"] for it in ("data", "wal")]
+    assert (requests, policies) == (["1500Mi", "1Gi"], ["Retain", "Delete"])
+    before = {it["metadata"]["name"] for it in a.all("VolumeBackup")}
+    sites.scale(1, a)
+    sites.run(15 * MINUTE)
+    assert {it["metadata"]["name"] for it in a.all("VolumeBackup")} <= before
+    assert "TeamPolicyLate" not in str(a.get("VolumeBackupPolicy", "team")["status"])
+
+
+def after_a_resume_the_team_has_one_objective_to_back_up_with_its_hooks(sites):
+    a = sites.a
+    sites.run(3 * DAY, may_doze=True)
+    before = {it["metadata"]["name"] for it in a.all("VolumeBackup")}
+
+    def new_backups():
+        return [it["spec"] for it in a.all("VolumeBackup") if it["metadata"]["name"] not in before]
+
+    def is_team_late():
+        return "TeamPolicyLate" in str(a.get("VolumeBackupPolicy", "team")["status"])
+
+    sites.runs("resume -n team --context a")
+    a.restart()
+    sites.run(15 * MINUTE)
+    assert not new_backups() and not is_team_late()
+    sites.run(DAY, may_doze=True)  # the application stays stopped, so its hooks fail
+    assert new_backups() and all(it.get("hooks") for it in new_backups()) and not is_team_late()
+    sites.run(DAY, may_doze=True)
+    assert is_team_late() and any(not it.get("hooks") for it in new_backups())
+
+
 def a_dry_run_works_while_the_applications_run(sites):
     sites.scale(1, sites.a, sites.b)
     plan = json.loads(_changes_nothing(sites, f"{BACK} -A --dry-run -o json", code=0).out)

@@ -127,6 +127,9 @@ MUTANTS = {
         "runbook",
         "a_pvc_is_created_again_without_its_data",
     ),
+    "a recovery drops Retain": ("restore/pvc/recorded.py", "recorded_policy", "None", "runbook", "time_passes"),
+    "a recovery rounds the request": ("restore/pvc/recorded.py", "recorded_request", "''", "runbook", "time_passes"),
+    "a PVC grows without a backup": ("policy/growth.py", "_is_owed_a_run", "False", "growth", "a_pvc_is_enlarged"),
     "a name gives the backups": (
         "bank/visible_bank.py",
         "is_hidden",

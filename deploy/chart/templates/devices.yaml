@@ -59,4 +59,7 @@ subjects:
   namespace: {{ .Release.Namespace }}
 ---
 {{ include "cinderbank.volumePolicy" (list . "cinderbank-devices") }}
+---
+{{- /* These permissions are enough to reserve a volume, also without persistentVolumes. */}}
+{{ include "cinderbank.reservationGuard" (list . "cinderbank-reservation-guard-devices") }}
 {{- end }}

@@ -19,4 +19,6 @@ rules:
 {{ include "cinderbank.bindEverywhere" (list . "cinderbank-persistent-volumes") }}
 ---
 {{ include "cinderbank.volumePolicy" (list . "cinderbank-persistent-volumes") }}
+---
+{{ include "cinderbank.reservationGuard" (list . "cinderbank-reservation-guard") }}
 {{- end }}

@@ -35,7 +35,7 @@ from cinderbank.model import (
     type_adapter,
 )
 from cinderbank.runs.pvc.creator import CreatorKind
-from cinderbank.runs.pvc.interface import AccessMode, VolumeMode
+from cinderbank.runs.pvc.interface import AccessMode, ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.metadata import MAX_KEY_CHARACTERS, MAX_OMITTED_KEYS
 from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, RunReport
 from cinderbank.runs.transport.traits import traits_of
@@ -97,6 +97,10 @@ class PvcStatus(ApiModel):
     """The labels and annotations that a backup stores, or that a restore gives to a PVC that it creates."""
     creator: PvcCreatorStatus | None = None
     """What created the backed-up PVC. Set only in a restore. See docs/databases.md."""
+    request: Annotated[str, Field(max_length=32)] = ""
+    """Storage that the backed-up PVC requests, for example 1500Mi. A restore gives it to a PVC that it creates."""
+    reclaim_policy: ReclaimPolicy | None = None
+    """Reclaim policy of the backed-up PersistentVolume. In a restore, it is set if the backup decides the policy."""
 
 
 class ProgressStatus(ApiModel):

@@ -172,6 +172,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Scheduled time of the last run."""
     last_success_time: Time | None = None
     """When the last good backup was completed."""
+    resume_time: Time | None = None
+    """When the last suspension of the namespace ended."""
     missed: Count = Field(alias="missedRuns", default=0)
     """Total number of missed runs."""
     last_missed_at: Time | None = Field(alias="lastMissedTime", default=None)

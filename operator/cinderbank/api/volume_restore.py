@@ -55,7 +55,14 @@ from cinderbank.restore.pvc_state import (
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreMemory, RestoreRequest
 from cinderbank.runs import state
-from cinderbank.runs.pvc.interface import MAX_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
+from cinderbank.runs.pvc.interface import (
+    MAX_FIELDS_CHARACTERS,
+    MAX_VOLUME_GIB,
+    FileSystem,
+    ReclaimPolicy,
+    VolumeMode,
+    is_object_name,
+)
 
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
@@ -401,6 +408,8 @@ class RollbackStatus(ApiModel):
     """Why the operator began to revert the rollback."""
     changed_at: Time | None = Field(alias="lastProgressTime", default=None)
     """When the replacement of the volume last made progress."""
+    capacity_gib: Count | None = Field(alias="capacityGiB", default=None)
+    """With the mode Reserve, the largest PVC that can bind to the reserved volume. It is 0 while that is extended."""
 
 
 class StandbyResult(ApiModel):
@@ -524,14 +533,15 @@ class PvcTarget(ApiModel):
     ReadWriteOnce."""
     volume_mode: VolumeMode | None = None
     """Volume mode of the PVC: Filesystem or Block. Defaults to that of the existing PVC, then to that of the backed-up
-    PVC, then to Filesystem."""
+    PVC, then to Filesystem. Unless you set it, a backup in which no file system is found is not restored as Filesystem."""
     fs_type: FileSystem | None = None
     """File system type with which the CSI driver mounts the volume, for example xfs. Defaults to that of the backed-up
     PVC, then to the driver's default. If the driver does not recognize the content of the volume, it formats the volume
     at the first mount, so set volumeMode to Block for raw data."""
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
     """What happens to the Cinder volume when the PVC is deleted: Retain keeps it, Delete deletes it. Inherit takes the
-    policy of the replaced volume, else that of the StorageClass, else Retain."""
+    policy of the replaced volume. Otherwise a PVC with the name of the backed-up one gets the policy that the backup
+    records, or else Retain. A copy under another name gets that of the StorageClass."""
     mode: PvcMode | None = None
     """How the PVC gets the volume. Create (the default) creates the PVC. Reserve reserves the volume for a PVC with
     this name, and waits until one is bound to it. Replace performs an in-place restore (rollback): it restores while
@@ -625,7 +635,7 @@ DRILL_RULES = (
 
 
 class VolumeRestoreSpec(ApiModel):
-    """What to restore, and its new properties. Only onDelete and cancel can be changed later."""
+    """What to restore, and its new properties. Only onDelete, extendToGiB and cancel can be changed later."""
 
     rules = (
         rule(  # nothing is done with a source until it has its bankRef
@@ -644,6 +654,10 @@ class VolumeRestoreSpec(ApiModel):
             "!has(self.source.bank) || !has(self.source.bank.emptyIfNone)"
             f" || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Reserve')",
             "source.bank.emptyIfNone needs target.persistentVolumeClaim with the mode Reserve",
+        ),
+        rule(
+            f"!has(self.extendToGiB) || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Reserve')",
+            "extendToGiB needs target.persistentVolumeClaim with the mode Reserve",
         ),
         *(
             immutable_rule(each, _IMMUTABLE_HINT)
@@ -701,6 +715,9 @@ class VolumeRestoreSpec(ApiModel):
     delta_from: Name | None = None
     """Name or ID of the volume to clone. It implies delta, unless that is false. Defaults to the volume of the PVC that
     is replaced, then to the backed-up volume, then to another volume of its lineage in this project."""
+    extend_to_gib: Annotated[int, Field(ge=1, le=MAX_VOLUME_GIB)] | None = Field(alias="extendToGiB", default=None)
+    """With the mode Reserve, extends the reserved volume to this size, for a PVC that was enlarged after its backup. It
+    can be changed until the PVC is bound, and never shrinks the volume. `cinderbank extend` sets it."""
     cancel: CancelSwitch = False
     timeouts: TimeoutsSpec = TimeoutsSpec()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
@@ -733,6 +750,7 @@ class VolumeRestoreSpec(ApiModel):
             standby=self.standby or StandbyMode.AUTO,
             delta=bool(self.delta_from) if self.delta is None else self.delta,
             delta_from=self.delta_from,
+            extend_to_gib=self.extend_to_gib,
             claim=None if pvc is None else pvc.to_request(self.mappings),
             undoes=None if self.source.undo_ref is None else UndoSource(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,

@@ -117,7 +117,8 @@ def _describe_local_pvc(volume: VolumeFacts, name: str, pvcs: Pvcs) -> SourceDet
         created_for = volume.metadata.get(lineage.CSI_PERSISTENT_VOLUME, volume.name)
         if pvc is None or pvc.phase != "Bound" or pvc.volume_name != created_for:
             return _UNBOUND
-        found = replace(to_pvc_volume(pvc, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
+        found = to_pvc_volume(pvc, PersistentVolumeFacts(created_for, ""))
+        found = replace(found, fs_type=UNKNOWN_FILE_SYSTEM, reclaim_policy=None)
         return _pvc_details(
             found, pvc, gap=f'the backup does not record the file system of PVC "{name}": {error.message}'
         )
@@ -134,4 +135,4 @@ def _describe_foreign_pvc(volume: VolumeFacts, pvc_key: tuple[str, str], pvcs: P
         return _UNBOUND
     file_system = allowed_file_system(found.fs_type)
     pvc = PvcVolume(pvc_key[1], name, found.storage_class, found.access_modes, found.volume_mode, file_system)
-    return SourceDetails(tags=pvc_to_tags(pvc, pvc_key[0]))
+    return SourceDetails(tags=pvc_to_tags(replace(pvc, reclaim_policy=found.own_policy), pvc_key[0]))

@@ -512,6 +512,14 @@ class StoredBank:
         self.open()
         return self._find_chunks_in(self.within(MAX_SCAN_SECONDS), layout.SessionRef(site, backup_id))
 
+    def read_start(self, site: str, backup_id: BackupId, count_bytes: int) -> bytes:
+        self.open()
+        reader = self.open_backup(site, backup_id)
+        first = next(reader.entries(), None)
+        if first is None or first.is_hole:
+            return bytes(count_bytes)
+        return bytes(memoryview(reader.read_chunk(first))[:count_bytes])
+
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         self.open()
         if not self.read_only:

@@ -44,6 +44,7 @@ SECTIONS = {
         "wait": CliCommand("wait", "show the progress of backups and restores until they finish"),
         "retry": CliCommand("retry", "retry a failed backup or restore"),
         "cancel": CliCommand("cancel", "cancel a backup or restore"),
+        "extend": CliCommand("extend", "extend a restored volume that is reserved for a larger PVC"),
         "doctor": CliCommand("doctor", "check the installation, the objects and the cloud"),
         "support-bundle": CliCommand("support_bundle", "collect objects and logs in one archive, without secrets"),
     },

@@ -26,8 +26,9 @@ def resume(arguments: ResumeOptions) -> int:
     """Resume the scheduled backups of a suspended namespace.
 
     First make sure that its PVCs have the current data, because their next backups
-    become the newest ones. A policy with spec.suspend stays suspended. You need the
-    permission to patch the Namespace. See docs/suspend.md.
+    become the newest ones. A policy with spec.suspend stays suspended. For one
+    objective, the default policy leaves PVCs to their team's policy, with its hooks.
+    You need the permission to patch the Namespace. See docs/suspend.md.
 
     Examples:
       cinderbank resume -n shop
@@ -38,7 +39,10 @@ def resume(arguments: ResumeOptions) -> int:
         resume_backups(each)
     for each in namespaces:
         wait_for_policies(each, suspended=False)
-        say(f"Namespace {each.namespace} is not suspended now. Its policies run at their next scheduled time.")
+        say(
+            f"Namespace {each.namespace} is not suspended now. Its policies run at their next scheduled time, or at"
+            " once after a trigger, a rollback or the growth of a PVC."
+        )
     if not namespaces:
         say("No namespace is suspended.")
     return OK

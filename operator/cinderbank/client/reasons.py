@@ -20,7 +20,7 @@ BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
 ORDINARY_REASONS = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
-    "StoppingPods", "WaitingForClaim",
+    "ExtendingVolume", "StoppingPods", "WaitingForClaim",
     "InUse", "NotCommitted", "NotCompared", "NotObserved", "RootDiskCopiedLater",
     "Checking", "Copying", "Filling", "HandingOver", "Updating", "WaitingForStandby",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet",

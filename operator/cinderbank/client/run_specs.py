@@ -112,9 +112,11 @@ def restore_specs(arguments: UserRestoreRequest, bank: str, credentials: Raw, na
     }
     for given, source in _parse_pvcs(arguments, namespace).items():
         spec = pvc_spec(arguments, bank, credentials, source)
-        specs[f"claim/{given}"] = with_team_defaults(
-            deep_merge({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
-        )
+        defaults = {"name": source[1]}
+        name = value_at(spec, "target.persistentVolumeClaim.name") or source[1]
+        if (namespace, name) == source:
+            defaults["reclaimPolicy"] = "Inherit"  # the PVC itself comes back, with the policy that it had
+        specs[f"claim/{given}"] = with_team_defaults(deep_merge({"target": {"persistentVolumeClaim": defaults}}, spec))
     return specs
 
 

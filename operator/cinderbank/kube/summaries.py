@@ -304,6 +304,7 @@ def _to_child(run: RunView) -> Child | None:
         attempt=attempt,
         identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
+        size_gib=(source.size_gib or 0) if source else 0,
         project=sys.intern(status.project or ""),
         created_at=metadata.creation_timestamp,
         run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),

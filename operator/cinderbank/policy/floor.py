@@ -2,7 +2,8 @@
 
 The default policy leaves a PVC to a working policy of the team while that meets the cluster's objective in the
 cluster's bank. Otherwise it backs up the PVC and the rest of its consistency group. When a PVC that it has left to a
-team becomes overdue, it starts a run at once, because the next scheduled one may be a whole period away.
+team becomes overdue, it starts a run at once, because the next scheduled one may be a whole period away. After a suspension
+of the namespace, the team's policies first have one objective to make a backup, with their hooks.
 """
 
 from __future__ import annotations
@@ -50,13 +51,15 @@ class DefaultPolicy:
     backups: Sequence[Child]
     restorable: RestorablePoints
     """What a restore from its bank gives the volumes, from the backups of all policies."""
+    resumed_at: datetime | None = None
+    """When the last suspension of the namespace ended."""
 
 
 def decide_floor(
     default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[Child], now: datetime
 ) -> Floor:
     """Decide which volumes the default policy takes over. `backups` are those that count, of all policies."""
-    lapse_at = _lapse_times(default, policies, backups)
+    lapse_at = _postponed_after_resume(_lapse_times(default, policies, backups), default)
     on_time = {volume_id for volume_id, at in lapse_at.items() if now <= at}
     taken_over: set[VolumeId] = set()
     groups: dict[str, list[VolumeId]] = {}
@@ -84,8 +87,16 @@ def decide_floor(
         groups=groups,
         late_policies=late_policies,
         next_lapse_at=min((lapse_at[each] for each in on_time), default=None),
-        overdue_at=overdue_at,
+        overdue_at=_postponed_after_resume(overdue_at, default),
     )
+
+
+def _postponed_after_resume(deadlines: dict[VolumeId, datetime], default: DefaultPolicy) -> dict[VolumeId, datetime]:
+    """No policy could run during a suspension, so that time does not count against it."""
+    if default.resumed_at is None:
+        return deadlines
+    earliest = default.objective.deadline(default.resumed_at)
+    return {volume_id: max(at, earliest) for volume_id, at in deadlines.items()}
 
 
 def _lapse_times(

@@ -249,6 +249,8 @@ class Child:
     """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
     is_adopted: bool = False
     """True if the VolumeBackup was created for a backup that already existed in the bank."""
+    size_gib: int = 0
+    """The size of its volume; 0 until it has found that."""
     project: str = ""
     """The OpenStack project in which it found its volume; empty if that is not known."""
     leftover_kinds: tuple[str, ...] = ()

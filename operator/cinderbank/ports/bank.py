@@ -167,6 +167,9 @@ class Bank(Protocol):
         """Check whether the chunks of this backup exist, with one LIST request per thousand, up to a limit. Report
         the damage that this proves. Raise SourceGone (BackupNotFound) if the backup does not exist."""
 
+    def read_start(self, site: str, backup_id: BackupId, count_bytes: int) -> bytes:
+        """Return the first bytes of the volume, up to one chunk. Raise SourceGone if the backup does not exist."""
+
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         """Report this backup as damaged because a drill read back other data. `drill` is the VolumeRestore's UID.
 

@@ -79,6 +79,8 @@ class RollbackState:
     """Why a revert was begun."""
     changed_at: datetime | None = None
     """When the rollback last made progress."""
+    capacity_gib: int | None = None
+    """With Reserve: the largest PVC that the admission policy lets in. 0 while the volume is extended."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,9 +29,12 @@ from cinderbank.restore.pvc.binding import (
     with_planned_class,
     with_pods,
     with_pvc,
+    with_pvc_refusal,
     with_pvc_to_bind,
 )
 from cinderbank.restore.pvc.checks import with_node_zones
+from cinderbank.restore.pvc.extension import needs_extension
+from cinderbank.restore.pvc.file_system import with_file_system
 from cinderbank.restore.pvc.rollback import must_leave_volume, needs_checks
 from cinderbank.restore.pvc.rollback_binding import was_volume_bound
 from cinderbank.restore.pvc.rollback_checks import with_rollback_checks
@@ -174,7 +177,9 @@ def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: R
     if seen.request.mode is PvcMode.RESERVE:
         is_watched = isinstance(context, RestoreContext) and context.are_pvcs_watched
         seen = with_pvc(replace(seen, are_pvcs_watched=is_watched), context)
-        return _with_new_volume(seen, context) if was_volume_bound(seen) else seen
+        if was_volume_bound(seen):
+            return _with_new_volume(seen, context)
+        return with_pvc_to_bind(_with_new_volume(seen, context), context) if needs_extension(seen) else seen
     needs_pods = stage.has_reached(RollbackStage.COMMITTED) or needs_checks(seen)
     seen = _read_unless_reverting(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
     seen = with_pvc_to_bind(seen, context) if seen.volumes else with_pvc(seen, context)
@@ -221,10 +226,13 @@ def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreOb
 def _with_pvc_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     if seen.request.claim is None or seen.offered is None:
         return seen
+    seen = with_file_system(seen, context, proposed_pvc(seen))
+    gib = seen.request.size_gib or size_gib(required(seen.found).size_bytes)
     if seen.request.mode is PvcMode.REPLACE:
         context.claims.check_replacing(seen.claim, seen.old_volume)
-        gib = seen.request.size_gib or size_gib(required(seen.found).size_bytes)
         seen = with_rollback_checks(with_pods(seen, context), context, proposed_pvc(seen), gib)
+    else:
+        seen = with_pvc_refusal(seen, context, gib)
     return with_node_zones(with_planned_class(seen, context), context)
 
 

@@ -90,6 +90,7 @@ from cinderbank.restore.pvc.binding import (
     with_pvc_intents,
 )
 from cinderbank.restore.pvc.checks import placement_for_pvc
+from cinderbank.restore.pvc.recorded import recorded_request
 from cinderbank.restore.pvc.reservation import (
     check_no_rival,
     check_old_volume,
@@ -133,6 +134,7 @@ from cinderbank.restore.unfinished_flattening import flattening
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import pick_cleanup_step
 from cinderbank.runs.image_format import restore_image_bytes, with_transport_advice
+from cinderbank.runs.pvc.interface import request_bytes
 from cinderbank.runs.quota_steps import wait_for_quota
 from cinderbank.runs.retry import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
@@ -399,9 +401,7 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
         return step
     if request.mode is not PvcMode.CREATE:
         check_old_volume(o)
-    # Kubernetes would give an empty volume to a PVC that requests more than the restored volume has.
-    grows = request.mode is not PvcMode.CREATE and not request.size_gib and o.claim is not None
-    pvc_gib = size_gib(o.claim.requested_bytes) if grows and o.claim and o.claim.requested_bytes > gib * GIB else None
+    pvc_gib = _larger_size_for_pvc(o, gib)
     gib = pvc_gib or gib
     choice = choose_transport(o, found, gib)
     pvc = plan_pvc(o, gib)
@@ -421,6 +421,16 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
     return _with_standby_and_plan(
         o, PinBackup(found=found, choice=choice, placement=placement, claim=pvc, target_gib=pvc_gib), gib
     )
+
+
+def _larger_size_for_pvc(o: RestoreObserved, gib: int) -> int | None:
+    """Return the size that the PVC needs to bind, if that is more than `gib` and the spec names no size."""
+    if o.request.claim is None or o.request.size_gib:
+        return None
+    needed_bytes = request_bytes(recorded_request(o))  # the backup may have been made while an expansion was pending
+    if o.claim is not None and o.request.mode is not PvcMode.CREATE:
+        needed_bytes = max(needed_bytes, o.claim.requested_bytes)
+    return size_gib(needed_bytes) if needed_bytes > gib * GIB else None
 
 
 def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:

@@ -113,6 +113,8 @@ class RestoreRequest(Request):
     delta: bool = False
     delta_from: str | None = None
     """Name or ID of the volume to clone, instead of the default one."""
+    extend_to_gib: int | None = None
+    """The size that the volume must have once it is reserved."""
 
     @property
     def needs_standby(self) -> bool:
@@ -196,6 +198,8 @@ class ClusterFacts:
     """Those of Cinder's zones that have nodes. None if that is not known, or does not matter."""
     selected_zone: str = ""
     """The zone of the node that the first Pod of the PVC waits on."""
+    pvc_refusal: str = ""
+    """For a dry run: why Kubernetes would refuse the PVC, which does not exist yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -206,6 +210,8 @@ class RestoreObserved(RunObserved):
     """Result of spec.source.bank.selector. Observed only until it is persisted."""
     found: BackupDescription | None = None
     """The description of the backup. Observed only until a transport is chosen."""
+    file_system: str | None = None
+    """The file system with which the backup begins; empty for none. None if that was not read, or cannot be."""
     offered: PlacementOptions | None = None
     """Volume types and zones of this cloud. Observed once, just before the backup is pinned."""
     survey: PreflightFacts | None = None

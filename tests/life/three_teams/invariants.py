@@ -7,8 +7,8 @@ import math
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from tests.life.clock import DAY, MINUTE, START
-from tests.life.three_teams.runbook import Runbook
+from tests.life.clock import DAY, HOUR, MINUTE, START
+from tests.life.three_teams.runbook import PROPERTIES, Runbook
 from tests.life.three_teams.site import (
     BANK,
     MAIN_BUCKET,
@@ -50,6 +50,7 @@ class Invariants:
     def check(self):
         self._protected_pvcs_can_be_restored()
         self._the_runbook_restores_protected_pvcs()
+        self._the_runbook_gives_back_the_pvcs()
         self._other_teams_stay_protected()
         self._copies_outlast_their_originals()
         self._requests_cost_no_backup()
@@ -100,6 +101,38 @@ class Invariants:
         missed = self._lasting(self._verdicts_that_the_runbook_misses)
         for verdict in self._verdicts():
             assert verdict not in missed, self._explain_recovery(verdict)
+
+    def _the_runbook_gives_back_the_pvcs(self):
+        recovery = self.runbook.recover()
+        for label, found in recovery.synced.items():
+            assert found["content"] == recovery.contents[label], f"runbook: {label} starts on an empty volume"
+        for (namespace, pvc), volume_id in self.site.bound_pvcs().items():
+            label = f"{namespace}/{pvc}"
+            snapshot = self.records.snapshots.by_content.get(recovery.contents.get(label))
+            if snapshot is None or snapshot.volume_id != volume_id:
+                continue  # this volume has no backup yet
+            original = self.site.plane.volume_of(pvc, namespace)["spec"]
+            expected = {"content": recovery.contents[label], **{each: original[each] for each in PROPERTIES}}
+            found = recovery.synced.get(label)
+            assert found == expected, f"runbook: {label} comes back as {found}, and was {expected}"
+            request = recovery.requests[label]
+            assert request in self._requests_at(snapshot, label), f"runbook: {label} comes back with {request}"
+
+    def _requests_at(self, snapshot, label):
+        """Returns what the PVC requested when its backup began, which is a while before the snapshot."""
+        requests = []
+        for at, before in self.records.enlargements[snapshot.volume_id]:
+            if at >= snapshot.at - HOUR:
+                requests.append(before)
+            if at > snapshot.at:
+                return requests
+        return [*requests, self.site.manifests()[label]["resources"]["requests"]["storage"]]
+
+    def check_growth_is_backed_up(self, namespace, pvc):
+        """For a PVC that was enlarged some time ago, although its next scheduled run may be hours away."""
+        label = f"{namespace}/{pvc}"
+        request = self.site.manifests()[label]["resources"]["requests"]["storage"]
+        assert self.runbook.recover().requests[label] == request, f"growth: {label} has no backup with {request}"
 
     def _requests_cost_no_backup(self):
         for backup, until in self._kept_until.items():

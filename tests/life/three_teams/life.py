@@ -100,6 +100,7 @@ TOUR = (
     the_watches_stall,
     the_administrator_deselects_the_team,
     mishaps.backups_are_requested_at_random_times,
+    mishaps.a_pvc_is_enlarged,
     the_operator_is_away_for_a_week,
     mishaps.a_drill_meets_a_flipped_bit_that_all_backups_need,
     mishaps.another_team_gets_the_name_of_a_namespace,

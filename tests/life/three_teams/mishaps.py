@@ -1,4 +1,4 @@
-"""Events that nobody means as an attack: backups on request, flipped bits, and a namespace whose name is used again.
+"""Events that nobody means as an attack: backups on request, flipped bits, enlarged PVCs, and a namespace whose name is used again.
 
 They mostly happen in the namespace `lab`, which the first of them creates. It has two PVCs that share a Pod, and an
 archive whose data never changes.
@@ -126,6 +126,19 @@ def a_pvc_is_created_again_without_its_data(life):
     _wait_for_a_scheduled_run(life)
 
 
+def a_pvc_is_enlarged(life):
+    """The site may be lost in the next second. Its policy has an hour for the backup, as for a scheduled run."""
+    life.wait(life.rng.uniform(1, HOUR))
+    namespace, pvc = life.rng.choice(ORDERLY_PVCS)
+    volume = life.site.volume(namespace, pvc)
+    before = life.site.manifests()[f"{namespace}/{pvc}"]["resources"]["requests"]["storage"]
+    life.records.enlargements[volume.id].append((life.site.clock.seconds, before))
+    life.site.plane.enlarge(namespace, pvc, f"{volume.size_gib * 1024 + life.rng.choice((1, 476, 1023))}Mi")
+    life.wait(1)
+    life.wait(HOUR)
+    life.invariants.check_growth_is_backed_up(namespace, pvc)
+
+
 def another_team_gets_the_name_of_a_namespace(life):
     _ensure_the_lab(life)
     life.site.delete_namespace(LAB)
@@ -142,5 +155,6 @@ MISHAPS = (
     a_bit_of_the_archive_flips_and_a_month_passes,
     one_pvc_of_a_pod_fails,
     a_pvc_is_created_again_without_its_data,
+    a_pvc_is_enlarged,
     another_team_gets_the_name_of_a_namespace,
 )

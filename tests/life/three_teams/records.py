@@ -5,7 +5,7 @@ Nothing here asks the operator or uses its code. The backups are read by tests/i
 
 import base64
 import re
-from collections import ChainMap
+from collections import ChainMap, defaultdict
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from types import SimpleNamespace
@@ -92,6 +92,8 @@ class Records:
         self.snapshots = _Snapshots(site.clock)
         site.cloud.snapshots = self.snapshots
         self.rot = Rot(site.stores[MAIN_BUCKET])
+        self.enlargements = defaultdict(list)
+        """By the ID of the volume: when its PVC was enlarged, and what it requested before."""
         self._contents = {}
         """For each backup that was read: its content, and the objects that this took."""
 

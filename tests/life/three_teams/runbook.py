@@ -1,10 +1,12 @@
-"""Runs the command of the disaster recovery runbook on a copy of the bank, in a new cluster."""
+"""Runs the command of the disaster recovery runbook on a copy of the bank, in a new cluster, and syncs the PVCs."""
 
 import logging
+import re
 from dataclasses import dataclass
 from functools import partial
 
-from cinderbank.kube.paths import persistent_volume_path
+from cinderbank.errors import Forbidden
+from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from tests.fakes.object_store import in_one_thread
 from tests.life.forks import in_fork
 from tests.life.three_teams.site import MAIN_BUCKET
@@ -13,12 +15,19 @@ from tests.life.watches import NoStaleness
 COMMAND = (
     "restore --all-pvcs --all-namespaces --cluster-bank cluster --site site-a --same-run --yes --wait --timeout=30m"
 )
+PROPERTIES = "persistentVolumeReclaimPolicy", "volumeMode", "accessModes"
 
 
 @dataclass(frozen=True)
 class Recovery:
+    """The dictionaries are by NAMESPACE/PVC."""
+
     contents: dict
-    """Of the volumes that wait for their PVCs, by NAMESPACE/PVC."""
+    """Of the volumes that wait for their PVCs."""
+    requests: dict
+    """What each restore would request for its PVC."""
+    synced: dict
+    """For each of these PVCs that Git has and that is bound: the content and the `PROPERTIES` of its volume."""
     output: str
 
 
@@ -26,19 +35,19 @@ class Runbook:
     def __init__(self, site, rot):
         self.site = site
         self.rot = rot
-        self._bank = None
+        self._inputs = None
         self._recovery = None
 
     def recover(self):
         """Returns what a failover at this moment would restore, if the excused damage had not happened."""
-        bank = self.site.stores[MAIN_BUCKET].objects | self.rot.excused()
-        if bank != self._bank:
-            self._bank = bank
-            self._recovery = Recovery(**in_fork(partial(in_one_thread, _fail_over, self.site, bank)))
+        inputs = self.site.stores[MAIN_BUCKET].objects | self.rot.excused(), self.site.manifests()
+        if inputs != self._inputs:
+            self._inputs = inputs
+            self._recovery = Recovery(**in_fork(partial(in_one_thread, _fail_over, self.site, *inputs)))
         return self._recovery
 
 
-def _fail_over(site, bank):
+def _fail_over(site, bank, manifests):
     logging.disable(logging.WARNING)
     site.stores[MAIN_BUCKET].objects = bank
     site.staleness = NoStaleness()
@@ -50,7 +59,38 @@ def _fail_over(site, bank):
     contents = {}
     for volume in site.kube.stored(persistent_volume_path()):
         pvc = volume["spec"]["claimRef"]
-        contents[f"{pvc['namespace']}/{pvc['name']}"] = site.cloud.volumes[
-            volume["spec"]["csi"]["volumeHandle"]
-        ].content
-    return {"contents": contents, "output": done.text}
+        contents[f"{pvc['namespace']}/{pvc['name']}"] = _content(site, volume)
+    requests = {}
+    for restore in site.all("VolumeRestore"):
+        if not restore["spec"].get("dryRun") and (pvc := restore["status"].get("persistentVolumeClaim")):
+            requests[f"{restore['metadata']['namespace']}/{pvc['name']}"] = pvc.get("request")
+    synced = _sync(site, {label: spec for label, spec in manifests.items() if label in contents})
+    return {"contents": contents, "requests": requests, "synced": synced, "output": done.text}
+
+
+def _content(site, volume):
+    return site.cloud.volumes[volume["spec"]["csi"]["volumeHandle"]].content
+
+
+def _sync(site, manifests):
+    for label, spec in manifests.items():
+        if not site.kube.get(pvc_path(*label.split("/"))):
+            _apply(site, label, spec)
+    site.run(10)
+    synced = {}
+    for label in manifests:
+        namespace, name = label.split("/")
+        if volume := site.plane.volume_of(name, namespace):
+            synced[label] = {"content": _content(site, volume), **{it: volume["spec"][it] for it in PROPERTIES}}
+    return synced
+
+
+def _apply(site, label, spec):
+    """Runs the `extend` that a refusal prints. After any other refusal, the PVC does not exist."""
+    try:
+        site.add_pvc(*label.split("/"), **spec)
+    except Forbidden as refusal:
+        if printed := re.search("`cinderbank (extend [^`]+)`", refusal.message):
+            done = site.command(*printed[1].split(), "--timeout=10m")
+            assert done.code == 0, f"runbook: {done.text}"
+            site.add_pvc(*label.split("/"), **spec)

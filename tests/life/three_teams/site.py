@@ -144,9 +144,11 @@ class ThreeTeams(ReplaceableCluster):
 
     def populate(self):
         """Adds the teams and the ClusterBackupBanks, and makes the first backups."""
-        self.add_pvc("shop", "prices")
+        self.add_pvc("shop", "prices", resources={"requests": {"storage": "500Mi"}})
         self.add_pvc("ledger", "tables", labels=DATABASE["matchLabels"])
-        self.add_pvc("ledger", "journal", labels=DATABASE["matchLabels"])
+        self.add_pvc(
+            "ledger", "journal", labels=DATABASE["matchLabels"], volumeMode="Block", accessModes=["ReadWriteOncePod"]
+        )
         self.add_pvc(UNRULY, "data", labels=DATABASE["matchLabels"])
         self.add_pvc(UNRULY, "scratch")
         for namespace in ("ledger", UNRULY):
@@ -158,6 +160,8 @@ class ThreeTeams(ReplaceableCluster):
             f"{namespace_path(UNRULY)}/resourcequotas", {"metadata": {"name": "a"}, "spec": {"hard": hard}}
         )
         self.run(10)
+        retained = persistent_volume_path(self.plane.volume_of("prices", "shop")["metadata"]["name"])
+        self.kube.merge_patch(retained, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
         self.adjust_quota()
 
         hook = {"name": "freeze", "podSelector": DATABASE, "before": "true"}
@@ -191,6 +195,12 @@ class ThreeTeams(ReplaceableCluster):
                 volume = self.kube.get(persistent_volume_path(pvc["spec"]["volumeName"]))
                 found[pvc["metadata"]["namespace"], pvc["metadata"]["name"]] = volume["spec"]["csi"]["volumeHandle"]
         return found
+
+    def manifests(self):
+        """Returns the spec that Git has for each bound PVC, by NAMESPACE/PVC."""
+        fields = "storageClassName", "accessModes", "volumeMode", "resources"
+        specs = {"/".join(key): self.kube.get(pvc_path(*key))["spec"] for key in self.bound_pvcs()}
+        return {label: {field: spec[field] for field in fields} for label, spec in specs.items()}
 
     def is_excluded(self, namespace, pvc):
         labels = self.kube.get(pvc_path(namespace, pvc))["metadata"].get("labels", {})

@@ -157,7 +157,7 @@ def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
         denying = {
             each["spec"]["policyName"] for each in before if each.get("spec", {}).get("validationActions") == ["Deny"]
         }
-        of_operator = [name for name in denying if "swap-guard" not in name]  # that one limits the other controllers
+        of_operator = [name for name in denying if "-guard" not in name]  # those limit the other controllers
         policies = [named("ValidatingAdmissionPolicy", name, before)["spec"] for name in of_operator]
         rules = [rule for each in policies for rule in each["matchConstraints"]["resourceRules"]]
         for right in rights(objects) & limits.keys():

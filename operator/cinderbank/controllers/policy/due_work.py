@@ -11,6 +11,7 @@ from cinderbank.controllers.policy.sets import group_dependent_volumes
 from cinderbank.controllers.policy.status import ValidPolicy, has_nothing_remaining
 from cinderbank.facts import VolumeId
 from cinderbank.policy.floor import with_due_catch_up, with_floor_groups
+from cinderbank.policy.growth import with_run_after_growth
 from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.retry import attempts_due_in, pending_retries, with_due_retry
 from cinderbank.policy.rollbacks import Rollbacks, with_run_after_rollback
@@ -47,6 +48,9 @@ def decide_due_work(
     after_rollback_at = None
     if can_run and not rules.suspend:
         decision, after_rollback_at = with_run_after_rollback(decision, rollbacks, covered, children, state.now)
+        covered_ids = set(covered)
+        volumes = (each for each in selection.volumes if each.id in covered_ids)
+        decision = with_run_after_growth(decision, volumes, children, state.now)
     repeat_limit = (state.spec.repeat or PolicyRepeat()).limit
     earlier = _backups_of_earlier_runs(state, decision.memory.run)
     units = group_dependent_volumes(

@@ -53,6 +53,5 @@ def read_floor(
     backups = [*filter(counts, with_plausible_times(inventory.policy_backups(namespace), default.now))]
     objective = default.spec.to_objective(default.key.uid)
     restorable = inventory.restorable(namespace, bank)
-    return decide_floor(
-        DefaultPolicy(objective, default.since, pvcs, default.children, restorable), policies, backups, default.now
-    )
+    own_view = DefaultPolicy(objective, default.since, pvcs, default.children, restorable, default.before.resume_time)
+    return decide_floor(own_view, policies, backups, default.now)

@@ -49,7 +49,7 @@ from cinderbank.controllers.policy.status import (
     root_disks_status,
     suspended_status,
 )
-from cinderbank.controllers.policy.suspension import find_attached, read_suspension
+from cinderbank.controllers.policy.suspension import find_attached, read_suspension, with_resume_time
 from cinderbank.controllers.policy.volume_group import holds_snapshot, release, with_members
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
 from cinderbank.facts import VolumeFacts, VolumeId
@@ -165,6 +165,7 @@ class PolicyReconciler:
         }
         rpo = None
         suspended_site = read_suspension(self._context.api, PolicyState(**fields, rpo=rpo))
+        fields["before"] = with_resume_time(before, suspended_site, now)
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
             rpo = None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo")

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import datetime
 
-from cinderbank.api.suspension import annotated_site, sites_of
+from cinderbank.api.suspension import SUSPENDED, annotated_site, sites_of
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicyStatus
 from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.status import PolicyState
 from cinderbank.errors import Forbidden, SourceGone
@@ -13,6 +15,8 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path, namespace_path
+from cinderbank.model import find_condition
+from cinderbank.policy.clock_jumps import is_in_future
 from cinderbank.policy.volume_selection import Selection
 
 
@@ -33,6 +37,15 @@ def read_suspension(api: KubeApi, state: PolicyState) -> str | None:
         parents += api.list_all(kind_path(CLUSTER_BACKUP_BANK, None))
     banks = api.list_all(kind_path(BACKUP_BANK, state.key.namespace))
     return site if site in sites_of(namespace, parents, banks) else None
+
+
+def with_resume_time(
+    status: VolumeBackupPolicyStatus, suspended_site: str | None, now: datetime
+) -> VolumeBackupPolicyStatus:
+    """Record the end of a suspension, so that the write that removes its condition also stores the time."""
+    has_ended = suspended_site is None and find_condition(status.conditions, SUSPENDED) is not None
+    was_clock_ahead = status.resume_time is not None and is_in_future(status.resume_time, now)
+    return status.model_copy(update={"resume_time": now}) if has_ended or was_clock_ahead else status
 
 
 def find_attached(

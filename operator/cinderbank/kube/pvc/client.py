@@ -28,6 +28,7 @@ from cinderbank.kube.pvc import rollback_checks
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, read_driver_options, zone_of
 from cinderbank.kube.pvc.mounts import pvcs_of_pod
 from cinderbank.lineage import RESTORED_BACKUP
+from cinderbank.mappings import deep_merge
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.creator import creator_tags
 from cinderbank.runs.pvc.interface import (
@@ -44,6 +45,7 @@ from cinderbank.runs.pvc.interface import (
     ReclaimPolicy,
     RollbackChecks,
     allowed_file_system,
+    allowed_request,
     has_volume,
     is_bound,
     is_object_name,
@@ -193,6 +195,9 @@ class KubePvcs:
     def create_claim(self, wanted: NewPvc) -> str:
         return _uid(self._api.create(pvc_path(self._namespace), pvc_body(wanted)))
 
+    def claim_refusal(self, wanted: NewPvc) -> str:
+        return rollback_checks.dry_run_create(self._api, self._namespace, pvc_body(wanted))
+
     def delete_persistent_volume(self, name: str, uid: str) -> None:
         with _explain_forbidden("PersistentVolumes"):
             self._api.delete(persistent_volume_path(name), uid)
@@ -331,6 +336,7 @@ def pvc_facts(found: Mapping[str, Any]) -> PvcFacts:
         access_modes=tuple(spec.get("accessModes") or ()),
         volume_mode=volume_mode_of(spec.get("volumeMode")),
         requested_bytes=quantity_bytes(str(requests.get("storage", "0"))),
+        request=str(requests.get("storage", "")),
         restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
         wants_other_data=any(spec.get(field) for field in ("selector", "dataSource", "dataSourceRef")),
         deleting="deletionTimestamp" in metadata,
@@ -439,6 +445,9 @@ def pvc_body(wanted: NewPvc) -> dict[str, Any]:
     # Filter the labels and annotations: they come from a status, which others can write.
     kept = portable_metadata(given.labels, given.annotations, in_place=bool(wanted.fields)) or PvcMetadata()
     carried = json.loads(wanted.fields or "{}")
+    resources = carried.pop("resources", None) or {"requests": {"storage": f"{wanted.size_gib}Gi"}}
+    if request := allowed_request(pvc.request):
+        resources = deep_merge(resources, {"requests": {"storage": request}})
     metadata: dict[str, Any] = {"name": pvc.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
         metadata["annotations"] = dict(kept.annotations)
@@ -452,7 +461,7 @@ def pvc_body(wanted: NewPvc) -> dict[str, Any]:
         "spec": {
             **_binding_fields(pvc),
             "volumeName": pvc.persistent_volume,
-            "resources": {"requests": {"storage": f"{wanted.size_gib}Gi"}},
+            "resources": resources,
             **{name: carried[name] for name in CARRIED_OVER_FIELDS if name in carried},
         },
     }

@@ -43,7 +43,7 @@ def find_pvc_templates(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple
 def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
     """Return True if the admission policy that guards rollbacks refuses this PVC without the label of its restore."""
     labels = {key: value for key, value in body["metadata"]["labels"].items() if key != RESTORE_TAG}
-    return ROLLBACK_GUARD in _dry_run_create(
+    return ROLLBACK_GUARD in dry_run_create(
         api, namespace, {**body, "metadata": {**body["metadata"], "labels": labels}}
     )
 
@@ -55,7 +55,7 @@ def creation_refusal(api: KubeApi, body: Object, new: PvcFacts, old: PvcFacts | 
         for raw in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
         if not raw["spec"].get("scopeSelector")
     ]
-    refusal = _dry_run_create(api, new.namespace, body)
+    refusal = dry_run_create(api, new.namespace, body)
     # The dry run counts both PVCs, and names only the first quota that they exceed. That may be one which is not listed.
     if exceeded := _QUOTA_EXCEEDED.search(refusal):
         used, hard = (dict(re.findall("([^,=]+)=([^,=]+)", text)) for text in exceeded.groups()[1:])
@@ -73,7 +73,8 @@ def deletion_refusal(api: KubeApi, old: PvcFacts, pods: Sequence[PodFacts]) -> s
     return next(filter(None, refusals), "")
 
 
-def _dry_run_create(api: KubeApi, namespace: str, body: Object) -> str:
+def dry_run_create(api: KubeApi, namespace: str, body: Object) -> str:
+    """Return why the PVC would be refused; empty if it would be admitted."""
     return _refusal_message(partial(api.create, f"{pvc_path(namespace)}?dryRun=All", body))
 
 

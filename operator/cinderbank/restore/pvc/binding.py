@@ -23,14 +23,14 @@ from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFa
 from cinderbank.facts import GIB, RunWarning, VolumeFacts
 from cinderbank.restore.image_properties import restorable_metadata
 from cinderbank.restore.pvc.checks import new_persistent_volume, with_storage_class
+from cinderbank.restore.pvc.file_system import formatting_risk_error, records_file_system
+from cinderbank.restore.pvc.recorded import recorded_policy, recorded_pvc, recorded_request
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.steps import CREATING_STATUSES, PvcRequest, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.pvc.creator import MANAGED_BY, Creator, CreatorKind, infer_creator
 from cinderbank.runs.pvc.interface import (
-    PVC_TAG_PREFIX,
-    UNKNOWN_FILE_SYSTEM,
     NewPersistentVolume,
     NewPvc,
     PersistentVolumeFacts,
@@ -122,6 +122,14 @@ def proposed_pvc(seen: RestoreObserved) -> PvcVolume:
     return _build_pvc_plan(seen, required(seen.request.claim))
 
 
+def with_pvc_refusal(seen: RestoreObserved, context: ReconcileContext, gib: int) -> RestoreObserved:
+    """For a dry run, add why Kubernetes would refuse the PVC if it were created now."""
+    if not seen.request.dry_run or seen.claim is not None:
+        return seen
+    refusal = context.claims.claim_refusal(NewPvc(proposed_pvc(seen), gib, seen.identity.uid))
+    return replace(seen, around=replace(seen.around, pvc_refusal=refusal))
+
+
 def with_pvc_to_bind(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Once the new volume exists, add the PVC and the PersistentVolume to the observation. Until there is a
     PersistentVolume, also add the StorageClass and whether the volume's zone has nodes."""
@@ -166,39 +174,22 @@ def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
         error = _existing_pvc_error(o.claim, plan, size_gib) if is_created else _mismatch_error(o.claim, plan, size_gib)
         if isinstance(error, Conflict):
             return BackOff(error)
-        error = error or _formatting_risk_error(o, target, plan)
         if error is not None:
             raise error
+    if risk := formatting_risk_error(o, plan):
+        raise risk
     return plan
 
 
-def _formatting_risk_error(o: RestoreObserved, target: PvcRequest, plan: PvcVolume) -> InvalidSpec | None:
-    """Return an error if the backup of a Block PVC would implicitly get the mode Filesystem. The driver formats a
-    volume without a file system at its first mount, which would destroy the data."""
-    recorded = None if o.found is None else pvc_from_tags(o.found.tags)
-    if (
-        recorded is None
-        or recorded.volume_mode is not VolumeMode.BLOCK
-        or plan.volume_mode is VolumeMode.BLOCK
-        or target.volume_mode is not None
-    ):
-        return None
-    return InvalidSpec(
-        f'PersistentVolumeClaim "{plan.name}" exists with volumeMode Filesystem, but the backed-up one was Block: the'
-        " first mount could format the restored volume. Delete the PVC, or set"
-        " spec.target.persistentVolumeClaim.volumeMode to Filesystem if the volume has a file system",
-        reason="ClaimIncompatible",
-    )
-
-
 def _build_pvc_plan(o: RestoreObserved, target: PvcRequest) -> PvcVolume:
-    recorded = None if o.found is None else pvc_from_tags(o.found.tags)
+    recorded = recorded_pvc(o)
     base = o.claim or recorded or PvcVolume(target.name, "")
     fs_type = target.fs_type
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
-        if o.old_volume is not None and o.found is not None and not _records_file_system(o.found.tags):
+        if o.old_volume is not None and o.found is not None and not records_file_system(o.found.tags):
             fs_type = allowed_file_system(o.old_volume.fs_type)
+        fs_type = o.file_system or fs_type
     volume_mode = target.volume_mode or base.volume_mode
     mapped = base.storage_class if o.claim else target.storage_classes.get(base.storage_class, base.storage_class)
     creator = _original_creator(o, recorded)
@@ -211,13 +202,9 @@ def _build_pvc_plan(o: RestoreObserved, target: PvcRequest) -> PvcVolume:
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
         metadata=_planned_metadata(o, target, recorded, creator),
         creator=creator,
+        request=recorded_request(o),
+        reclaim_policy=recorded_policy(o),
     )
-
-
-def _records_file_system(tags: Mapping[str, str]) -> bool:
-    recorded = pvc_from_tags(tags)
-    was_mounted = recorded is not None and recorded.volume_mode is VolumeMode.FILESYSTEM
-    return was_mounted and tags.get(PVC_TAG_PREFIX + "fs-type") != UNKNOWN_FILE_SYSTEM
 
 
 def _original_creator(o: RestoreObserved, recorded: PvcVolume | None) -> Creator | None:
@@ -254,18 +241,15 @@ def _planned_metadata(
 
 
 def pvc_warnings(o: RestoreObserved, plan: PvcVolume | None) -> Iterator[RunWarning]:
-    """Yield warnings about PVC properties that fall back to defaults, and labels or annotations that are lost."""
+    """Yield warnings about defaults, a refusal of the PVC, and labels or annotations that are lost."""
     target, found = o.request.claim, o.found
     if target is None or found is None or plan is None:
         return
     recorded = pvc_from_tags(found.tags)
     is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.claim is None
     defaults = []
-    if is_mounted and target.fs_type is None:
-        if recorded is None and target.volume_mode is None:
-            defaults.append("volumeMode (it becomes Filesystem, and the first mount FORMATS a volume with raw data)")
-        if not plan.fs_type and not _records_file_system(found.tags):
-            defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
+    if is_mounted and not plan.fs_type and not records_file_system(found.tags):
+        defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
     had_pvc = lineage.source_pvc({}, found.volume_metadata) is not None
     if is_undescribed and had_pvc and target.storage_class is None:
         defaults.append("storageClassName (it gets none)")
@@ -275,6 +259,9 @@ def pvc_warnings(o: RestoreObserved, plan: PvcVolume | None) -> Iterator[RunWarn
             f"the backup does not record the PVC's {', '.join(defaults)}. Unless that is correct, set it in"
             " spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
         )
+    if o.around.pvc_refusal:
+        message = f'Kubernetes will refuse the PVC "{plan.name}": {o.around.pvc_refusal.rstrip(".")}'
+        yield RunWarning("ClaimRefused", f"{message}. Raise the quota or satisfy the admission rule")
     if target.mode is PvcMode.RESERVE:
         missing = []  # the PVC comes from its manifest
     elif target.mode is PvcMode.REPLACE and o.claim is not None:

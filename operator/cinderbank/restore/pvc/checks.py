@@ -164,7 +164,10 @@ def _driver_options(o: RestoreObserved, pvc: PvcVolume) -> DriverOptions:
     return expand_secret_templates(options, pvc.persistent_volume, o.identity.namespace, pvc.name, annotations)
 
 
-def _reclaim_policy(requested: ReclaimPolicy, o: RestoreObserved) -> ReclaimPolicy:
+def _reclaim_policy(o: RestoreObserved, claim: PvcVolume) -> ReclaimPolicy:
+    if claim.reclaim_policy in (ReclaimPolicy.DELETE, ReclaimPolicy.RETAIN):
+        return claim.reclaim_policy
+    requested = required(o.request.claim).reclaim_policy
     if requested is not ReclaimPolicy.INHERIT:
         return requested
     if o.old_volume is not None:
@@ -178,7 +181,7 @@ def new_persistent_volume(o: RestoreObserved, claim: PvcVolume, volume: VolumeFa
         claim=claim,
         volume_id=volume.id,
         size_gib=volume.size_gib,
-        reclaim_policy=_reclaim_policy(required(o.request.claim).reclaim_policy, o),
+        reclaim_policy=_reclaim_policy(o, claim),
         restore_uid=o.identity.uid,
         zone=volume.availability_zone if o.has_nodes_in_zone else "",
         options=_driver_options(o, claim),

@@ -103,7 +103,8 @@ def next_step_for_reservation(o: RestoreObserved, volume: VolumeFacts | None) ->
 def advance_to_reserved(o: RestoreObserved) -> Advance:
     old = o.old_volume
     if old is None:
-        return Advance(RollbackState(RollbackStage.RESERVED, o.now))
+        pv = o.persistent_volume if o.request.mode is PvcMode.RESERVE else None
+        return Advance(RollbackState(RollbackStage.RESERVED, o.now, capacity_gib=pv.size_gib if pv else None))
     fields = o.claim.fields if o.claim else ""
     return Advance(RollbackState(RollbackStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
 

@@ -21,6 +21,7 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.restore.handover import release_transfer_resources, restored_outcome
 from cinderbank.restore.pvc.binding import pv_taken_error, pvc_mismatches
 from cinderbank.restore.pvc.checks import new_persistent_volume
+from cinderbank.restore.pvc.extension import is_between_persistent_volumes, next_step_for_extension
 from cinderbank.restore.pvc.reservation import (
     advance_to_reserved,
     check_old_volume,
@@ -98,7 +99,10 @@ def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
         return _complete(o)
     if o.is_canceled:
         return None
-    _require_reserved(o)
+    if not is_between_persistent_volumes(o):
+        _require_reserved(o)
+    if step := next_step_for_extension(o, _find_new_volume(o)):
+        return step
     name = required(o.memory.claim).name
     seconds = _pvc_poll_seconds(o, rollback)
     waiting = Wait(seconds, WAITING_FOR_PVC, f'the volume is reserved; a PVC named "{name}" will get it')
@@ -310,7 +314,7 @@ def _binding_error(o: RestoreObserved) -> CinderbankError | None:
     if problems := pvc_mismatches(pvc, plan, volume.size_gib):
         message = (
             f'PersistentVolumeClaim "{pvc.name}" cannot get the restored volume: {"; ".join(problems)}. Create the PVC'
-            " again with other values, or cancel this restore and start another"
+            " again with other values, enlarge the volume with `cinderbank extend`, or cancel this restore"
         )
         return Unavailable(message, reason="ClaimIncompatible")
     return None

@@ -220,5 +220,6 @@ def _pvc_for_old_volume(volume: PersistentVolumeFacts, o: RestoreObserved, rollb
         storage_class=volume.storage_class,
         access_modes=tuple(each for each in plan.access_modes if each in volume.access_modes) or volume.access_modes,
         volume_mode=volume.volume_mode,
+        request="",
     )
     return NewPvc(pvc, volume.size_gib, o.identity.uid, rollback.claim_fields)

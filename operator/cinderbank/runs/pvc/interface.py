@@ -7,15 +7,17 @@ write a claimRef. So nothing of a volume is used or shown unless both agree.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from decimal import Decimal
 from enum import StrEnum
 from typing import Literal, Protocol, get_args
 
 from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable, Unsupported
-from cinderbank.facts import VolumeId
+from cinderbank.facts import GIB, VolumeId
 from cinderbank.runs.pvc.creator import Creator
 from cinderbank.runs.pvc.metadata import PvcMetadata, metadata_from_tags, metadata_tags, portable_metadata
 from cinderbank.runs.pvc.storage_class import DriverOptions, StorageClassFacts
@@ -43,6 +45,15 @@ REPLACE_FORBIDDEN = "ReplaceForbidden"
 MAX_FIELDS_CHARACTERS = 8192
 """The size limit of `PvcFacts.fields`."""
 
+MAX_VOLUME_GIB = 1 << 24
+
+_UNIT_BYTES = {
+    "": Decimal(1),
+    "m": Decimal("0.001"),  # Kubernetes writes 1.1Gi with this unit
+    **{unit: Decimal(1000**power) for power, unit in enumerate("kMGTP", 1)},
+    **{f"{unit}i": Decimal(1024**power) for power, unit in enumerate("KMGTP", 1)},
+}
+_REQUEST = re.compile(r"([0-9]{1,20}(?:e[0-9]{1,2})?)(m|[kMGTP]|[KMGTP]i|)")
 _UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
@@ -58,7 +69,7 @@ class ReclaimPolicy(StrEnum):
     DELETE = "Delete"
     RETAIN = "Retain"
     INHERIT = "Inherit"
-    """Only in a request: use the policy of the replaced volume or of the StorageClass."""
+    """Only in a request: use the policy of the replaced volume, the backed-up one or the StorageClass."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +86,8 @@ class PvcFacts:
     access_modes: tuple[str, ...] = ()
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     requested_bytes: int = 0
+    request: str = ""
+    """The same size as Kubernetes writes it, such as 1500Mi."""
     restore_uid: str = ""
     """Uid of the VolumeRestore that created the PVC, from its label. Empty if none did."""
     wants_other_data: bool = False
@@ -186,6 +199,10 @@ class PvcVolume:
     metadata: PvcMetadata | None = None
     creator: Creator | None = None
     """Only in a restore: what created the backed-up PVC."""
+    request: str = ""
+    """The storage that the PVC requests, such as 1500Mi. If empty, a restore requests the size of its volume."""
+    reclaim_policy: ReclaimPolicy | None = None
+    """None in a backup that does not know it, and in a restore whose backup does not decide it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,6 +240,19 @@ def volume_mode_of(text: object) -> VolumeMode:
 def allowed_file_system(text: str) -> str:
     """Return the file system if it may be mounted, or else an empty string, which means the driver's default."""
     return text if text in FILE_SYSTEMS else ""
+
+
+def request_bytes(request: str) -> int:
+    """Return the size of a request in the canonical form of Kubernetes. 0 for any other text, or an impossible size."""
+    found = _REQUEST.fullmatch(request)
+    if found is None:
+        return 0
+    size_bytes = math.ceil(Decimal(found[1]) * _UNIT_BYTES[found[2]])
+    return size_bytes if size_bytes <= MAX_VOLUME_GIB * GIB else 0
+
+
+def allowed_request(text: str) -> str:
+    return text if request_bytes(text) else ""
 
 
 def is_bound(claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
@@ -285,6 +315,8 @@ def to_pvc_volume(claim: PvcFacts, volume: PersistentVolumeFacts) -> PvcVolume:
         volume_mode=claim.volume_mode,
         fs_type=allowed_file_system(volume.fs_type),
         metadata=portable_metadata(claim.labels, claim.annotations),
+        request=allowed_request(claim.request),
+        reclaim_policy=volume.own_policy,
     )
 
 
@@ -300,6 +332,8 @@ def pvc_to_tags(source: PvcVolume, namespace: str) -> dict[str, str]:
         "access-modes": ",".join(source.access_modes),
         "volume-mode": str(source.volume_mode),
         "fs-type": source.fs_type,
+        "request": source.request,
+        "reclaim-policy": str(source.reclaim_policy or ""),
     }
     return {PVC_TAG_PREFIX + key: value for key, value in tags.items() if value} | metadata_tags(source.metadata)
 
@@ -311,6 +345,7 @@ def pvc_from_tags(tags: Mapping[str, str]) -> PvcVolume | None:
         return None
     modes = tags.get(PVC_TAG_PREFIX + "access-modes", "")[:200].split(",")
     storage_class = tags.get(PVC_TAG_PREFIX + "storage-class", "")
+    policy = tags.get(PVC_TAG_PREFIX + "reclaim-policy", "")
     return PvcVolume(
         name=name,
         persistent_volume="",
@@ -319,6 +354,8 @@ def pvc_from_tags(tags: Mapping[str, str]) -> PvcVolume | None:
         volume_mode=volume_mode_of(tags.get(PVC_TAG_PREFIX + "volume-mode")),
         fs_type=allowed_file_system(tags.get(PVC_TAG_PREFIX + "fs-type", "")),
         metadata=metadata_from_tags(tags),
+        request=allowed_request(tags.get(PVC_TAG_PREFIX + "request", "")),
+        reclaim_policy=ReclaimPolicy(policy) if policy in (ReclaimPolicy.DELETE, ReclaimPolicy.RETAIN) else None,
     )
 
 
@@ -360,6 +397,9 @@ class Pvcs(Protocol):
 
     def create_claim(self, wanted: NewPvc) -> str:
         """Create a PVC and return its UID. May also raise InvalidSpec, or SourceGone if the namespace is missing."""
+
+    def claim_refusal(self, wanted: NewPvc) -> str:
+        """Return why a ResourceQuota or another admission rule would refuse the PVC; empty if none would."""
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
 

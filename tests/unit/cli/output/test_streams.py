@@ -110,6 +110,12 @@ class World:
             namespace_path("shop"), {"metadata": {"name": "shop", "annotations": {SUSPEND_ANNOTATION: "far"}}}
         )
 
+    def reserve_a_volume(self):
+        spec = {"target": {"persistentVolumeClaim": {"name": "data", "mode": "Reserve"}}}
+        status = {"swap": {"stage": "Reserved", "capacityGiB": 2}}
+        restore = {"kind": "VolumeRestore", "metadata": {"name": "reserved", "namespace": "shop"}, "spec": spec}
+        self.kube.put(object_path("VolumeRestore", "shop", "reserved"), {**restore, "status": status})
+
     def suspended_site(self):
         return annotated_site(self.kube.get(namespace_path("shop")))
 
@@ -174,6 +180,12 @@ ROWS = {
     "retry": Row(f"backup/failed {CLUSTER}", "backup/failed-", lambda world: len(world.objects("volumebackups")) == 4),
     "cancel": Row(
         f"backup/running {CLUSTER}", "", lambda world: world.objects("volumebackups")["running"]["spec"]["cancel"]
+    ),
+    "extend": Row(
+        f"restore/reserved --size-gib 2 {CLUSTER}",
+        "",
+        lambda world: world.objects("volumerestores")["reserved"]["spec"]["extendToGiB"] == 2,
+        World.reserve_a_volume,
     ),
     "suspend": Row(CLUSTER, "", lambda world: world.suspended_site() not in (None, "far"), World.add_namespace),
     "resume": Row(CLUSTER, "", lambda world: world.suspended_site() is None, World.add_namespace),

@@ -1,0 +1,37 @@
+"""Asks the operator to extend the volume that a VolumeRestore has reserved for a PVC."""
+
+from __future__ import annotations
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.restore.pvc.extension import NOT_EXTENDED
+from cinderbank.restore.pvc_state import PvcMode
+
+
+def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:
+    """Set spec.extendToGiB, and return the changed restore. Idempotent. Raises InvalidSpec unless it reserves a volume."""
+    target = VolumeRestore(raw).spec.target.persistent_volume_claim if raw["kind"] == VOLUME_RESTORE else None
+    if target is None or target.mode is not PvcMode.RESERVE:
+        raise InvalidSpec(f"{title(raw)} reserves no volume for a PVC; name a restore with the mode Reserve")
+    if VolumeRestore(raw).status.outcome is not None:
+        raise InvalidSpec(f"{title(raw)} has ended. To enlarge a PVC that is bound, raise its request")
+    change = {"metadata": {"uid": raw["metadata"]["uid"]}, "spec": {"extendToGiB": size_gib}}
+    changed = cluster.api.merge_patch(cluster.path(raw), change)
+    if VolumeRestore(changed).spec.extend_to_gib != size_gib:
+        raise InvalidSpec("the CRDs of this cluster lack spec.extendToGiB; upgrade them and the operator")
+    return changed
+
+
+def capacity_gib(raw: Raw) -> int:
+    """Return the size of the largest PVC that can bind to the reserved volume now."""
+    state = VolumeRestore(raw).status.swap
+    return (state.capacity_gib or 0) if state else 0
+
+
+def cannot_extend(raw: Raw) -> bool:
+    """Return True if the restore has ended, or the extension that its present spec asks for has failed."""
+    restore = VolumeRestore(raw)
+    is_current = restore.status.observed_generation == restore.metadata.generation
+    return restore.status.outcome is not None or (is_current and restore.condition("Ready").reason == NOT_EXTENDED)
