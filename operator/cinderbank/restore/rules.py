@@ -90,6 +90,7 @@ from cinderbank.restore.pvc.binding import (
     with_pvc_intents,
 )
 from cinderbank.restore.pvc.checks import placement_for_pvc
+from cinderbank.restore.pvc.file_system import require_no_formatting
 from cinderbank.restore.pvc.recorded import recorded_request
 from cinderbank.restore.pvc.reservation import (
     check_no_rival,
@@ -415,6 +416,7 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
     if not request.drill:
         placement = replace(placement, warnings=(*placement.warnings, *_backup_warnings(found, gib)))
     if pvc is not None:
+        require_no_formatting(o, pvc)
         require_no_obstacle(o, pvc, gib)
         placement = placement_for_pvc(o, placement, pvc)
         placement = replace(placement, warnings=(*placement.warnings, *pvc_warnings(o, pvc), *rollback_warnings(o)))

@@ -104,6 +104,8 @@ class Invariants:
 
     def _the_runbook_gives_back_the_pvcs(self):
         recovery = self.runbook.recover()
+        for code, output in recovery.remedies:
+            assert code == 0, f"runbook: a printed command fails. {output}"
         for label, found in recovery.synced.items():
             assert found["content"] == recovery.contents[label], f"runbook: {label} starts on an empty volume"
         for (namespace, pvc), volume_id in self.site.bound_pvcs().items():

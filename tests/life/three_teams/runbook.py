@@ -28,6 +28,8 @@ class Recovery:
     """What each restore would request for its PVC."""
     synced: dict
     """For each of these PVCs that Git has and that is bound: the content and the `PROPERTIES` of its volume."""
+    remedies: list
+    """The exit code and the output of each command that the refusal of a PVC has printed."""
     output: str
 
 
@@ -64,8 +66,8 @@ def _fail_over(site, bank, manifests):
     for restore in site.all("VolumeRestore"):
         if not restore["spec"].get("dryRun") and (pvc := restore["status"].get("persistentVolumeClaim")):
             requests[f"{restore['metadata']['namespace']}/{pvc['name']}"] = pvc.get("request")
-    synced = _sync(site, {label: spec for label, spec in manifests.items() if label in contents})
-    return {"contents": contents, "requests": requests, "synced": synced, "output": done.text}
+    synced, remedies = _sync(site, {label: spec for label, spec in manifests.items() if label in contents})
+    return {"contents": contents, "requests": requests, "synced": synced, "remedies": remedies, "output": done.text}
 
 
 def _content(site, volume):
@@ -73,16 +75,17 @@ def _content(site, volume):
 
 
 def _sync(site, manifests):
+    remedies = []
     for label, spec in manifests.items():
         if not site.kube.get(pvc_path(*label.split("/"))):
-            _apply(site, label, spec)
+            remedies += _apply(site, label, spec)
     site.run(10)
     synced = {}
     for label in manifests:
         namespace, name = label.split("/")
         if volume := site.plane.volume_of(name, namespace):
             synced[label] = {"content": _content(site, volume), **{it: volume["spec"][it] for it in PROPERTIES}}
-    return synced
+    return synced, remedies
 
 
 def _apply(site, label, spec):
@@ -92,5 +95,7 @@ def _apply(site, label, spec):
     except Forbidden as refusal:
         if printed := re.search("`cinderbank (extend [^`]+)`", refusal.message):
             done = site.command(*printed[1].split(), "--timeout=10m")
-            assert done.code == 0, f"runbook: {done.text}"
-            site.add_pvc(*label.split("/"), **spec)
+            if done.code == 0:
+                site.add_pvc(*label.split("/"), **spec)
+            return [(done.code, done.text)]
+    return []

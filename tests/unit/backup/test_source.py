@@ -160,7 +160,7 @@ def test_an_outage_of_kubernetes_does_not_give_a_backup_without_its_claim(site, 
     assert site.back_up()[PVC_TAG_PREFIX + "fs-type"] == "xfs"
 
 
-def test_without_the_right_to_persistent_volumes_only_the_file_system_is_unknown(site):
+def test_without_the_right_to_persistent_volumes_the_restore_finds_the_file_system(site):
     add_claim(site.kube)
     site.refusals = [Forbidden("no")]
     assert site.back_up() == {}, "nothing leads to the claim of a static volume"
@@ -169,8 +169,8 @@ def test_without_the_right_to_persistent_volumes_only_the_file_system_is_unknown
     site.back_up()
     assert ("SourceNotDescribed", True) in site.context.said
     claim, volume, warnings = site.restore()
-    assert claim["metadata"]["labels"] == LABELS and "fsType" not in volume["spec"]["csi"]
-    assert "fsType" in warnings["ClaimNotRecorded"] and "volumeMode" not in warnings["ClaimNotRecorded"]
+    assert claim["metadata"]["labels"] == LABELS and volume["spec"]["csi"]["fsType"] == "ext4"
+    assert "ClaimNotRecorded" not in warnings
 
 
 def test_a_retained_volume_does_not_pass_for_its_old_claim(site):

@@ -23,7 +23,7 @@ from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFa
 from cinderbank.facts import GIB, RunWarning, VolumeFacts
 from cinderbank.restore.image_properties import restorable_metadata
 from cinderbank.restore.pvc.checks import new_persistent_volume, with_storage_class
-from cinderbank.restore.pvc.file_system import formatting_risk_error, records_file_system
+from cinderbank.restore.pvc.file_system import records_file_system
 from cinderbank.restore.pvc.recorded import recorded_policy, recorded_pvc, recorded_request
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.steps import CREATING_STATUSES, PvcRequest, RestoreMemory, RestoreObserved
@@ -176,8 +176,6 @@ def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
             return BackOff(error)
         if error is not None:
             raise error
-    if risk := formatting_risk_error(o, plan):
-        raise risk
     return plan
 
 

@@ -49,16 +49,16 @@ def with_file_system(seen: RestoreObserved, context: ReconcileContext, plan: Pvc
     return replace(seen, file_system=detect_file_system(start))
 
 
-def formatting_risk_error(o: RestoreObserved, plan: PvcVolume) -> InvalidSpec | None:
-    """Return an error if data that may be raw would get the mode Filesystem, unless the spec names that mode."""
+def require_no_formatting(o: RestoreObserved, plan: PvcVolume) -> None:
+    """Raise InvalidSpec if data that may be raw would get the mode Filesystem, unless the spec names that mode."""
     is_chosen = required(o.request.claim).volume_mode is not None
-    if o.found is None or plan.volume_mode is VolumeMode.BLOCK or is_chosen:
-        return None
+    if plan.volume_mode is VolumeMode.BLOCK or is_chosen:
+        return
     cause = _why_data_may_be_raw(o)
     if not cause:
-        return None
+        return
     to_block = "Delete the PVC, and set" if o.claim else "Set"
-    return InvalidSpec(
+    raise InvalidSpec(
         f'PersistentVolumeClaim "{plan.name}" {"has" if o.claim else "would get"} the volumeMode Filesystem, but {cause}:'
         f" the first mount could format the restored volume. {to_block} spec.target.persistentVolumeClaim.volumeMode to"
         " Block (--set target.persistentVolumeClaim.volumeMode=Block). If the volume has a file system, set it to"
