@@ -68,6 +68,7 @@ def test_two_rollbacks_and_an_undo(data):
         "restore",
         "backup/data",
         "--to-pvc=db",
+        "--set=target.persistentVolumeClaim.volumeMode=Block",
         "--set=target.persistentVolumeClaim.storageClassName=cinder",
         "--yes",
         "--wait",

@@ -113,6 +113,8 @@ def banked(stage: Stage, a: Running, b: Running, driver: None) -> Iterator[Banke
         "accessModes": ["ReadWriteOnce"],
         "volumeMode": "Filesystem",
         "fsType": "ext4",
+        "request": "1Gi",
+        "reclaimPolicy": "Delete",
     }
     yield Banked(scene, done["backupID"], a.site.volume_sha256(volume_id))
     scene.at_a.delete("pvc", "data")

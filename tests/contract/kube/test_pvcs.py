@@ -157,6 +157,6 @@ def test_a_claim_is_found_by_its_volume_as_it_was_made(bench: Bench) -> None:
     bench.create_claim()
     bench.until_bound()
     claim, volume = bench.claims.find_claim_of(VOLUME_ID)
-    assert to_pvc_volume(claim, volume) == bench.wanted
+    assert to_pvc_volume(claim, volume) == replace(bench.wanted, request="1Gi", reclaim_policy=ReclaimPolicy.RETAIN)
     assert (volume.storage_class, volume.volume_mode) == (claim.storage_class, VolumeMode.BLOCK)
     assert bench.claims.find_claim_of(VolumeId(VOLUME_ID.replace("0", "1"))) is None
