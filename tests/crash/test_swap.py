@@ -14,11 +14,12 @@ from cinderbank.facts import GIB, BackupSelector, RunWarning, SelectionFailure
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage, UndoSource
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.steps import OnDelete, PvcRequest
-from cinderbank.runs.pvc.interface import ReclaimPolicy
+from cinderbank.runs.pvc.interface import UNKNOWN_FILE_SYSTEM, PvcVolume, ReclaimPolicy, pvc_to_tags
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
 from cinderbank.runs.reconcile import reconcile_blocked
 from cinderbank.runs.steps import OfflineContext
 from tests.crash.swaps import Swaps, condition, outcomes
+from tests.fakes.bank import EXT4_START
 from tests.sweeps import sample_and_all, sampled
 
 CLAIMS = ("data-0", "wal-0", "data-1")
@@ -342,11 +343,15 @@ def test_a_claim_that_grows_during_the_transfer_is_left_alone():
     assert_untouched(site)
 
 
-def test_a_backup_that_records_no_file_system_is_mounted_like_the_volume_that_it_replaces():
+@pytest.mark.parametrize(("start", "fs_type"), [(b"unknown", "xfs"), (EXT4_START, "ext4")], ids=["unknown", "found"])
+def test_a_backup_whose_file_system_is_unknown_is_mounted_like_the_volume_that_it_replaces(start, fs_type):
     site = installed()
+    [backup] = site.bank.sessions.values()
+    backup.start = start
+    backup.tags = pvc_to_tags(PvcVolume("data-1", "", fs_type=UNKNOWN_FILE_SYSTEM), "shop")
     site.claims.volumes[site.first[2]] = replace(site.claims.volumes[site.first[2]], fs_type="xfs")
     site.swap("back", "data-1")
-    assert site.run() and site.claims.made[0].claim.fs_type == "xfs"
+    assert site.run() and site.claims.made[0].claim.fs_type == fs_type
 
 
 # Reserve.
