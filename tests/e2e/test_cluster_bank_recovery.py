@@ -7,7 +7,8 @@ import pytest
 
 from tests.e2e.test_cluster_bank import READ, WRITE, bucket, unique, wait_for_pvcs  # noqa: F401
 from tests.e2e.test_pods import in_pod, pod
-from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim
+from tests.e2e.test_policy_rollback import XFS
+from tests.e2e.test_pvcs import bound, claim
 from tests.stage import runbook
 from tests.stage.cluster_bank import CHECK, CREATE, administrator, limited_to
 from tests.stage.namespace import Refused
@@ -24,7 +25,8 @@ PVCS = ("config", "data")
 
 
 def manifest(name, request):
-    pvc = claim(name, "cinder")
+    """With xfs, because growing a mounted ext4 needs CAP_SYS_RESOURCE, which the nodes of the tests lack."""
+    pvc = claim(name, XFS["metadata"]["name"])
     pvc["spec"]["resources"]["requests"]["storage"] = request
     return pvc
 
@@ -34,7 +36,7 @@ def test_a_retained_pvc_and_an_enlarged_one_come_back(stage, bucket, tmp_path): 
     config, pods = manifest("config", "1500Mi"), [pod(stage, name) for name in PVCS]
     home = a.namespace(*names)
     with administrator(a, tmp_path / "a", names, {}, **bucket) as admin:
-        home.apply(STORAGE_CLASS, home.body, config, manifest("data", "1Gi"))
+        home.apply(XFS, home.body, config, manifest("data", "1Gi"))
         home.wait("serviceaccount", "default", bool, seconds=60)
         home.apply(*pods)
         written = [in_pod(home, name, WRITE) for name in PVCS]
@@ -48,7 +50,7 @@ def test_a_retained_pvc_and_an_enlarged_one_come_back(stage, bucket, tmp_path): 
     home = b.namespace(*names)
     with administrator(b, tmp_path / "b", names, {}, **bucket) as admin:
         shutil.copy(tmp_path / "a" / "bank.key", admin.folder)
-        admin.home.apply(STORAGE_CLASS)
+        admin.home.apply(XFS)
         admin.runs(limited_to(runbook.OPEN_CLUSTER_BANK, names), **runbook.SITES)
         assert "The sync may begin" in admin.runs(runbook.RESTORE_CLUSTER, **runbook.SITES)
 
