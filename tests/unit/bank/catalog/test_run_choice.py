@@ -266,3 +266,9 @@ def test_a_group_gets_its_newest_complete_run_whichever_members_fail(seed):
     complete = max(day for day, good in runs.items() if len(good) == 4)
     is_far = max(day for day, good in runs.items() if {*good} & {*names}) - complete > 2
     assert bank.shown(bank.choose(names)) == " ".join(f"{it}{complete}{'?' * is_far}" for it in sorted(names))
+
+
+def test_a_run_with_snapshots_in_the_future_comes_last_for_restores_and_standbys():
+    bank = Bank(hooks(1, "ab") + hooks(2, "ab", snapshot_at=LATER + timedelta(days=30)) + hooks(3, "ab"))
+    assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN)) == "a3 b3"
+    assert [bank.days[each.backup_id] for each in bank.scan(["a", "b"]).targets.values()] == [3, 3]

@@ -7,7 +7,7 @@ from cinderbank.client.restore.plan import COMMAND_ANNOTATION
 from cinderbank.client.server.plan import RESTORED_FROM_KEY
 from cinderbank.client.server.project_state import ProjectState
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import ServerFacts, VolumeFacts
+from cinderbank.facts import PointKey, ServerFacts, VolumeFacts
 from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, root_disk_id
 from cinderbank.runs.intents import UNFINISHED
 from tests.tables import for_each_row
@@ -108,7 +108,7 @@ def test_a_named_server_gets_only_the_volumes_of_its_own_command():
 
 def test_the_lost_volumes_of_an_existing_original_are_named():
     volume_ids = (root_disk_id("db"), "kept", "broken", "deleted")
-    members = tuple(replace(MATCHED.server_set.members[0], volume_id=each) for each in volume_ids)
+    members = tuple(replace(MATCHED.server_set.members[0], key=PointKey("a", "b", each)) for each in volume_ids)
     selected = replace(MATCHED, server_set=replace(MATCHED.server_set, members=members))
     state = ProjectState([ORIGINAL], volumes=[volume(id="kept"), volume(id="broken", status="error")])
     assert state.step_for(selected, creates=True).message.endswith("does not attach them: broken, deleted")
