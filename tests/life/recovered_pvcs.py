@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cinderbank.errors import Forbidden
-from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
+from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.kube.pvc.client import RESIZE_REQUIRED
 from tests.life import cluster_restore
 from tests.life.clock import HOUR, MINUTE
@@ -171,3 +171,15 @@ def the_plan_warns_of_a_quota_that_will_refuse_the_pvc(site):
     site.kube.create = admit
     for options in ("", "--reserve"):
         assert "exceeded quota: storage" in _runs(site, f"restore --pvc config --to-pvc copy {options} --dry-run")
+
+
+def the_plan_warns_of_a_quota_that_has_room_for_only_some_pvcs(site):
+    for name in ("data", "config"):
+        site.kube.remove(pvc_path("team", name))
+    site.run(MINUTE)
+    path, key = f"{namespace_path('team')}/resourcequotas/fast", "fast.storageclass.storage.k8s.io/requests.storage"
+    for limit, is_exceeded in (("3548Mi", False), ("3547Mi", True)):
+        quota = {"spec": {"hard": {key: limit}}, "status": {"used": {key: "1Gi"}}}
+        site.kube.put(path, {"metadata": {"name": "fast"}, **quota})
+        plan = _runs(site, "restore --pvc data --pvc config --reserve --dry-run")
+        assert ("will refuse some PVCs" in plan) == is_exceeded, plan

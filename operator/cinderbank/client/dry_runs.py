@@ -59,6 +59,9 @@ class RestoreCheck:
     """The VolumeStandby whose volume it takes."""
     delta_from: str = ""
     pvc_creator: Creator | None = None
+    pvc_storage_class: str = ""
+    pvc_request: str = ""
+    """Empty if the PVC requests the size of its volume."""
 
 
 Checker = Callable[[Mapping[str, Raw]], Mapping[str, RestoreCheck]]
@@ -123,6 +126,8 @@ def read_check(dry_run: Raw) -> RestoreCheck:
         transfer_bytes=plan.bytes_to_move,
         quota_left=plan.quota_left,
         standby=status.standby.name if status.standby else "",
+        pvc_storage_class=status.claim.storage_class if status.claim else "",
+        pvc_request=status.claim.request if status.claim else "",
         delta_from=status.delta_from or "",
         pvc_creator=pvc_creator_of(restore),
     )

@@ -6,19 +6,22 @@ restores in waves, each after the previous one has ended.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Set
 from datetime import timedelta
 
 from cinderbank.bank.catalog.retirement import PvcActivity
+from cinderbank.client.pvc.lookup import volumes_of_pvcs
 from cinderbank.client.pvc.recovery_plan import RecoveryPlan
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.plan import possible_checks, quota_warning
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.controllers.context.namespace_quota import read_storage_limits
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import size_gib
+from cinderbank.facts import GIB, size_gib
+from cinderbank.kube.pvc.quota import quota_usage, read_quotas, shortages
 from cinderbank.runs.pvc.creator import is_owned_by_pod
+from cinderbank.runs.pvc.interface import request_bytes
 
 _AGE_STEP = timedelta(hours=12)
 """Separates a PVC that has missed one daily run from the others, in spite of the jitter."""
@@ -118,3 +121,25 @@ def resource_quota_warning(backend: ClusterBackend, plans: Iterable[PlannedResto
                 f" allows {limits[name]}; some fail unless it is raised"
             )
     return None
+
+
+def pvc_quota_warning(backend: ClusterBackend, plans: Iterable[PlannedRestore]) -> str | None:
+    """Return a warning if a ResourceQuota has no room for all PVCs that the plans have yet to get. Each dry run checks
+    only its own."""
+    checks = {each.pvc: each.check for each in plans if each.check}
+    try:
+        quotas = read_quotas(backend.cluster.api, backend.namespace) if len(checks) > 1 else []
+        existing = volumes_of_pvcs(backend.cluster) if quotas else {}
+    except CinderbankError:
+        return None  # a team may lack this permission
+    needed = Counter[str]()
+    for pvc, check in checks.items():
+        if pvc not in existing:
+            needed += quota_usage(check.pvc_storage_class, request_bytes(check.pvc_request) or check.size_gib * GIB)
+    shortage = next(shortages(quotas, needed, {}), None)
+    if shortage is None:
+        return None
+    return (
+        f"Kubernetes will refuse some PVCs of namespace {backend.namespace}: they are {needed['persistentvolumeclaims']}"
+        f" and request {needed['requests.storage'] / GIB:.1f} GiB, but {shortage}. Raise it before the sync"
+    )

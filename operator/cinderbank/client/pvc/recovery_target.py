@@ -217,7 +217,8 @@ class RecoveryTarget:
         possible = [each for each in new if not each.problem]
         objects = {each.label: disaster_recovery.build_reservation(self._history, each) for each in possible}
         shortage = recovery_order.resource_quota_warning(self._backend, possible)
-        warnings = [shortage] if shortage else []
+        warning = shortage or recovery_order.pvc_quota_warning(self._backend, possible)
+        warnings = [warning] if warning else []
         if retired := [label for label, it in self._selected.activity.items() if it.is_retired and label in objects]:
             warnings.append(
                 "these PVCs are retired, because later complete runs of their policy lack them. They are restored"

@@ -6,28 +6,20 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote
-
-from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.paths import namespace_path, pvc_path
+from cinderbank.kube.pvc.quota import ResourceQuota, quota_usage, read_quotas, shortages
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.interface import ROLLBACK_GUARD, PodFacts, PvcFacts
 
 Object = Mapping[str, Any]
 
 _QUOTA_EXCEEDED = re.compile(r"exceeded quota: (\S+), requested: \S+, used: (\S+), limited: (\S+)")
-
-
-class ResourceQuota(NamedTuple):
-    name: str
-    used: Mapping[str, str]
-    hard: Mapping[str, str]
 
 
 def find_pvc_templates(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple[str, Object]]:
@@ -50,11 +42,7 @@ def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
 
 def creation_refusal(api: KubeApi, body: Object, new: PvcFacts, old: PvcFacts | None) -> str:
     """Return why the new PVC would be refused once `old` is gone; empty if it would be admitted."""
-    quotas = [
-        ResourceQuota(raw["metadata"]["name"], raw.get("status", {}).get("used") or {}, raw["spec"].get("hard") or {})
-        for raw in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
-        if not raw["spec"].get("scopeSelector")
-    ]
+    quotas = read_quotas(api, new.namespace)
     refusal = dry_run_create(api, new.namespace, body)
     # The dry run counts both PVCs, and names only the first quota that they exceed. That may be one which is not listed.
     if exceeded := _QUOTA_EXCEEDED.search(refusal):
@@ -62,7 +50,8 @@ def creation_refusal(api: KubeApi, body: Object, new: PvcFacts, old: PvcFacts | 
         quotas.append(ResourceQuota(exceeded[1], used, hard))
     elif refusal:
         return refusal
-    return next((text for quota in quotas for text in _shortages(quota, new, old)), "")
+    freed = quota_usage(old.storage_class, old.requested_bytes) if old else {}
+    return next(shortages(quotas, quota_usage(new.storage_class, new.requested_bytes), freed), "")
 
 
 def deletion_refusal(api: KubeApi, old: PvcFacts, pods: Sequence[PodFacts]) -> str:
@@ -85,22 +74,3 @@ def _refusal_message(request: Callable[[], object]) -> str:
     except (Forbidden, InvalidSpec) as error:
         return re.sub(r"^Kubernetes API: \S+ \S+ \d+ ", "", error.message)
     return ""
-
-
-def _shortages(quota: ResourceQuota, new: PvcFacts, old: PvcFacts | None) -> Iterator[str]:
-    freed = _quota_usage(old) if old else {}
-    for key, needed in _quota_usage(new).items():
-        used, hard = quota.used.get(key, "0"), quota.hard.get(key)
-        if hard is not None and _parse_quantity(used) - freed.get(key, 0) + needed > _parse_quantity(hard):
-            yield f"the quota {quota.name} limits {key} to {hard}, and {used} is in use"
-
-
-def _quota_usage(pvc: PvcFacts) -> dict[str, int]:
-    usage = {"persistentvolumeclaims": 1, "requests.storage": pvc.requested_bytes}
-    of_class = {f"{pvc.storage_class}.storageclass.storage.k8s.io/{key}": value for key, value in usage.items()}
-    return {**usage, **of_class, "count/persistentvolumeclaims": 1}
-
-
-def _parse_quantity(quantity: str) -> Decimal:
-    number: Decimal = parse_quantity(quantity)  # type: ignore[no-untyped-call]
-    return number
