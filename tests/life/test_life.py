@@ -125,7 +125,7 @@ MUTANTS = {
         "damage_the_newest_backup",
     ),
     "a missing key does not stop a restore": (
-        "bank/catalog/selector.py",
+        "bank/catalog/backup.py",
         "is_locked",
         "False",
         "older in silence",
