@@ -14,6 +14,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
+from cinderbank.kube.outages import Outages
 
 Object = dict[str, Any]
 
@@ -27,6 +28,8 @@ def deep_copy(value: Any) -> Any:
 
 
 class FakeKube:
+    outages = Outages()
+
     def __init__(self) -> None:
         self.objects: dict[str, Object] = {}
         self.writes: list[tuple[str, str]] = []

@@ -364,7 +364,7 @@ def a_failed_list_refuses_no_ready_bank(site):
 def a_lasting_outage_ends_the_wait_for_the_banks(site):
     site.fail_over()
     _fail_lists_of_banks(site, 1000)
-    assert "BankNotReady" not in site.restore("--yes", "--timeout=1m", code=1, says=["etcd is down"]).text
+    assert "BankNotReady" not in site.restore("--yes", "--timeout=1m", code=75, says=["etcd is down"]).text
 
 
 def a_pvc_that_was_not_confirmed_is_not_restored(site):

@@ -27,7 +27,7 @@ def current_patience() -> Patience:
 @contextmanager
 def wait_for_stores(timeout_seconds: float | None) -> Iterator[None]:
     """The banks that are opened in the block wait out outages, but not beyond `timeout_seconds` from now."""
-    patience = Patience(PATIENCE_SECONDS, _say_instead_of_progress)
+    patience = Patience(PATIENCE_SECONDS, say_instead_of_progress)
     token = _current.set(patience)
     try:
         with _interrupt_on_signal(patience), _interrupt_after(patience, timeout_seconds):
@@ -36,7 +36,7 @@ def wait_for_stores(timeout_seconds: float | None) -> Iterator[None]:
         _current.reset(token)
 
 
-def _say_instead_of_progress(line: str) -> None:
+def say_instead_of_progress(line: str) -> None:
     """Print a line on stderr. In a terminal it replaces the progress bar, which is drawn again below it."""
     erase = _ERASE_LINE if sys.stderr.isatty() else ""
     print(Verbatim(f"{erase}{to_printable(line)}\n"), end="", file=sys.stderr, flush=True)

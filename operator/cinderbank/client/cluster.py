@@ -7,7 +7,7 @@ import re
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote
@@ -39,6 +39,7 @@ from cinderbank.kube.objects import (
     VOLUME_STANDBY,
     Raw,
 )
+from cinderbank.kube.outages import Outages
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, secret_path
 from cinderbank.mappings import value_at
 from cinderbank.model import API_VERSION, GROUP, CloudCredentialsRef
@@ -149,6 +150,10 @@ class Cluster:
 
     api: KubeApi
     namespace: str
+
+    @property
+    def outages(self) -> Outages:
+        return self.api.outages
 
     def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
         """Yield the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
@@ -296,7 +301,7 @@ class Cluster:
         while True:
             yield current
             time.sleep(pause)
-            with suppress(Unavailable):
+            with self.skipping_outage():
                 began = time.monotonic()
                 listed = self._list_if_many(
                     [raw for raw in current if not has_ended(raw)], max_gets or MAX_GETS_PER_POLL
@@ -305,6 +310,10 @@ class Cluster:
                     raw if has_ended(raw) else listed.get(raw["metadata"]["uid"]) or self.again(raw) for raw in current
                 ]
                 pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
+
+    def skipping_outage(self) -> AbstractContextManager[None]:
+        """Let a poll fail in an outage of the API server, unless its requests have already waited for the end."""
+        return nullcontext() if self.outages.are_waited_out else suppress(Unavailable)
 
     def _list_if_many(self, objects: Sequence[Raw], max_gets: int) -> dict[str, Raw]:
         """Return the current objects by UID, but only of kinds with so many objects that a list is cheaper."""

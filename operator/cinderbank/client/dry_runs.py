@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from cinderbank.api.run_status import PvcStatus, SourceVolume
 from cinderbank.api.view import VolumeRestore, or_empty
@@ -69,7 +70,33 @@ Checker = Callable[[Mapping[str, Raw]], Mapping[str, RestoreCheck]]
 
 
 def check_with_operator(cluster: Cluster, specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
-    """The `Checker` of a cluster. Deletes its dry runs, also when it is interrupted."""
+    """The `Checker` of a cluster. Deletes its dry runs, also when it is interrupted. A command that waits out outages
+    gets new dry runs until the end of one, because the operator's back-off grows to minutes."""
+    outages = cluster.outages
+    checks = _check_once(cluster, specs)
+    since = time.monotonic()
+    while held := {label: it.problem for label, it in checks.items() if _is_held_up(cluster, it) and it.problem}:
+        problem = next(iter(held.values()))
+        if not outages.pause(problem.reason, _describe_outage(problem), since):
+            break
+        # One dry run shows whether the service is back.
+        first = next(iter(held))
+        checks |= _check_once(cluster, {first: specs[first]})
+        if not _is_held_up(cluster, checks[first]):
+            checks |= _check_once(cluster, {label: specs[label] for label in held if label != first})
+    return checks
+
+
+def _is_held_up(cluster: Cluster, check: RestoreCheck) -> bool:
+    return check.problem is not None and cluster.outages.is_outage(check.problem.reason)
+
+
+def _describe_outage(problem: ObjectProblem) -> str:
+    """The advice for a bank names the way to go on without it, which must not wait in a disaster."""
+    return f"{problem.message}. {problem.action}" if problem.reason == "BankUnavailable" else problem.message
+
+
+def _check_once(cluster: Cluster, specs: Mapping[str, Raw]) -> dict[str, RestoreCheck]:
     runs: list[Raw] = []
     try:
         for label, spec in specs.items():
@@ -79,7 +106,7 @@ def check_with_operator(cluster: Cluster, specs: Mapping[str, Raw]) -> dict[str,
         for current in cluster.follow(runs, max_gets=_MAX_GETS_PER_POLL):
             if current != runs:
                 runs, changed_at = current, time.monotonic()
-            if _are_settled(runs) or time.monotonic() - changed_at > IDLE_TIMEOUT_SECONDS:
+            if _are_settled(cluster, runs) or cluster.outages.is_past(changed_at + IDLE_TIMEOUT_SECONDS):
                 break
             if time.monotonic() - began_at > _BACKLOG_SECONDS:
                 cluster.pause()
@@ -90,14 +117,17 @@ def check_with_operator(cluster: Cluster, specs: Mapping[str, Raw]) -> dict[str,
                 cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
 
 
-def _are_settled(runs: Sequence[Raw]) -> bool:
+def _are_settled(cluster: Cluster, runs: Sequence[Raw]) -> bool:
     observed = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
     if any(observed) and not all(observed):  # the operator is running, but has a backlog
         return False
-    return all(is_ready(raw) or any(map(_ends_wait, find_problems(raw))) for raw in runs)
+    ends_wait = partial(_ends_wait, cluster)
+    return all(is_ready(raw) or any(map(ends_wait, find_problems(raw))) for raw in runs)
 
 
-def _ends_wait(problem: ObjectProblem) -> bool:
+def _ends_wait(cluster: Cluster, problem: ObjectProblem) -> bool:
+    if cluster.outages.is_outage(problem.reason):
+        return True  # `check_with_operator` asks again
     return not problem.passes or problem.reason == "BackupNotCompleted"  # a backup may take hours
 
 

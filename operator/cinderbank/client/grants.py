@@ -81,7 +81,7 @@ def wait_until_granted(cluster: Cluster, bank: Raw, kept: Collection[str]) -> No
 def _wait_for(cluster: Cluster, bank: Raw, is_done: Callable[[Raw], bool], what: str) -> Raw:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not is_done(bank):
-        if time.monotonic() > deadline:
+        if cluster.outages.is_past(deadline):
             message = f"{title(bank)}: the operator has not {what}; run this command again when the bank is Ready"
             raise Unavailable(message, reason="BankNotReady")
         cluster.pause()

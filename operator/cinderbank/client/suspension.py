@@ -83,7 +83,7 @@ def wait_for_policies(cluster: Cluster, *, suspended: bool) -> None:
     VolumeBackups, but earlier ones may still run. Raises Unavailable (NotSeen) after `CONFIRMATION_SECONDS`."""
     deadline = time.monotonic() + CONFIRMATION_SECONDS
     while lagging := _lagging_policies(cluster, suspended=suspended):
-        if time.monotonic() >= deadline:
+        if cluster.outages.is_past(deadline):
             raise Unavailable(
                 f"the annotation {SUSPEND_ANNOTATION} of namespace {cluster.namespace} is"
                 f" {'set' if suspended else 'removed'}, but the operator has not confirmed that for"

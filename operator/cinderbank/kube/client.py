@@ -41,6 +41,7 @@ from cinderbank.errors import (
 )
 from cinderbank.kube.kubeconfig import Kubeconfig, KubeLogin
 from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.outages import Outages
 from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, kind_path, namespace_path, object_path, secret_path
 from cinderbank.kube.session import KubeSession
 from cinderbank.lineage import ADOPT_ANNOTATION
@@ -71,6 +72,9 @@ class KubeApi:
     """The kubeconfig context of a user's connection."""
     kubeconfig_warning = ""
     """A warning for the user if the kubeconfig files disagree about that context."""
+    outages = Outages()
+    """A move or a recovery sets its own, and each request is then repeated through an outage. So what those create
+    must have a fixed name, or be harmless if it exists twice."""
 
     def __init__(self, session: KubeSession, connect_timeout_seconds: float, read_timeout_seconds: float) -> None:
         self._session = session
@@ -221,8 +225,11 @@ class KubeApi:
         return parsed
 
     def _send(self, method: str, path: str, **options: Any) -> bytes:
-        with self._open_response(method, path, **options) as response:
-            return response.data
+        def send() -> bytes:
+            with self._open_response(method, path, **options) as response:
+                return response.data
+
+        return self.outages.repeat(send, kind="API server")
 
     @contextmanager
     def _open_response(

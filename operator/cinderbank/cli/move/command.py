@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import argparse
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 
 from cinderbank.cli.backends.in_cluster import FIRST_STATUS_TIMEOUT_SECONDS, IDLE_TIMEOUT_SECONDS
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
+from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.move import report
 from cinderbank.cli.move.options import MoveOptions
+from cinderbank.cli.outages import run_through_outages
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay
 from cinderbank.cli.restore.confirm import confirm
@@ -24,6 +27,8 @@ from cinderbank.client.move.plan import MovePlan, plan_move
 from cinderbank.client.move.procedure import SOURCE_CHANGED, NamespaceMove, Steps, advance
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest
+from cinderbank.client.move.site_watch import SiteWatch
+from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces, problem_of
 from cinderbank.errors import CinderbankError, InvalidSpec, format_count
 from cinderbank.kube.client import connect_as_user
@@ -79,6 +84,10 @@ def move(arguments: MoveOptions) -> int:
     target = Cluster(_connect(arguments, arguments.to).api, source.namespace)
     if source.api.kubeconfig_warning:
         say(f"Warning: {source.api.kubeconfig_warning}")
+    return run_through_outages([source, target], arguments, lambda: _plan_and_move(source, target, request, arguments))
+
+
+def _plan_and_move(source: Cluster, target: Cluster, request: MoveRequest, arguments: MoveOptions) -> int:
     say(f"Reading both sites. The operator of {arguments.to} plans the restores.")
     with ExitStack() as connections:
         plan = plan_move(source, target, request, Projects(connections))
@@ -146,33 +155,53 @@ def _grant_namespaces(plan: MovePlan) -> None:
 
 def _refuse(plan: MovePlan, arguments: MoveOptions) -> int:
     """Start nothing. End the interrupted moves whose final runs are outdated, so that their sources get backups."""
-    outdated = [NamespaceMove(each) for each in plan.namespaces if each.is_outdated]
+    watches = _watch_sites(plan)
+    outdated = [NamespaceMove(each, *watches) for each in plan.namespaces if each.is_outdated]
     problem = explain_reason(SOURCE_CHANGED, "the source's volumes were used after an earlier move was interrupted")
-    _follow(outdated, [each.give_up(problem) for each in outdated], arguments.timeout)
+    _follow(outdated, [each.give_up(problem) for each in outdated], watches, arguments.timeout)
     report.print_refusal(plan, outdated, arguments)
     return FAILED
 
 
 def _carry_out(plan: MovePlan, arguments: MoveOptions) -> int:
-    moves = [NamespaceMove(each) for each in plan.namespaces]
+    watches = _watch_sites(plan)
+    moves = [NamespaceMove(each, *watches) for each in plan.namespaces]
     if moves:
         say("The final backups begin when Cinder has detached the source's volumes.")
-    code = _follow(moves, [each.run() for each in moves], arguments.timeout)
+    code = _follow(moves, [each.run() for each in moves], watches, arguments.timeout)
     if code == OK:  # one namespace may have ended hours before the last
-        code = _follow([], [each.check_again() for each in moves if each.is_completed], None)
+        code = _follow([], [each.check_again() for each in moves if each.is_completed], watches, None)
     report.print_results(plan, moves, arguments)
     return code or (FAILED if any(each.problem for each in moves) else OK)
 
 
-def _follow(moves: Sequence[NamespaceMove], steps: list[Steps[None]], timeout_seconds: float | None) -> int:
+def _watch_sites(plan: MovePlan) -> list[SiteWatch]:
+    """Return the watches of the source and the target."""
+    if not plan.namespaces:
+        return []
+    first = plan.namespaces[0]
+    return [SiteWatch(side.cluster, everywhere=len(plan.namespaces) > 1) for side in (first.source, first.target)]
+
+
+def _follow(
+    moves: Sequence[NamespaceMove],
+    steps: list[Steps[None]],
+    watches: Sequence[SiteWatch],
+    timeout_seconds: float | None,
+) -> int:
     """Run the steps and show the progress. Return OK if they have ended, whatever their results are."""
     display = ProgressDisplay()
     changed_at = time.monotonic()
     deadline = changed_at + (timeout_seconds or 0)
     shown: list[Raw] = []
+    timer = PollTimer()
     try:
         while True:
-            steps = advance(steps)
+            if timer.is_due():
+                for watch in watches:
+                    watch.begin_round()
+                with timer.polling():
+                    steps = advance(steps)
             objects: list[Raw] = []
             for each in moves:
                 objects += each.objects
@@ -184,9 +213,18 @@ def _follow(moves: Sequence[NamespaceMove], steps: list[Steps[None]], timeout_se
                 return OK
             is_seen = all(raw.get("status", {}).get("observedGeneration") for raw in objects)
             idle_until = changed_at + (IDLE_TIMEOUT_SECONDS if is_seen else FIRST_STATUS_TIMEOUT_SECONDS)
-            if time.monotonic() > (deadline if timeout_seconds else idle_until):
+            if _has_waited_enough(moves, deadline if timeout_seconds else None, idle_until):
                 return TRY_AGAIN
             time.sleep(POLL_SECONDS)
     except KeyboardInterrupt:
         say("")
         return INTERRUPTED
+    except CinderbankError as error:
+        print_labeled(problem_lines(problem_of(error)), sys.stderr)
+        return TRY_AGAIN
+
+
+def _has_waited_enough(moves: Sequence[NamespaceMove], deadline: float | None, idle_until: float) -> bool:
+    if deadline is not None:
+        return time.monotonic() > deadline
+    return any(each.plan.source.cluster.outages.is_past(idle_until) for each in moves)

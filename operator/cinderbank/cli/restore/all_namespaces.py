@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 
 from cinderbank.api.view import ClusterBackupBank
@@ -54,7 +54,10 @@ def restore_cluster(cluster: Cluster, name: str, arguments: RestoreOptions) -> i
         # Missing chunks are only a warning for the user's decision. Listing all of them would delay the first restore.
         preflight = replace(preflight, checks_chunks=False)
     # No namespace has this UID as its name, so the configuration comes only from the ClusterBackupBank.
-    with open_store(ClusterBank(name, parent.metadata.uid, arguments.context, arguments.kubeconfig)) as (file, _):
+    place = ClusterBank(name, parent.metadata.uid, arguments.context, arguments.kubeconfig)
+    with ExitStack() as opened:
+        # This has a connection of its own to the API server.
+        file, _ = cluster.outages.repeat(lambda: opened.enter_context(open_store(place)))
         planner = ClusterRecovery(OperatorBackend(cluster, arguments), _Bucket(file), name, request, preflight)
         return _preview_and_run(cluster, planner, parent, request, arguments)
 

@@ -12,6 +12,7 @@ from cinderbank.cli.backends.select import RUN_OPTIONS, open_backend, request_of
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, not_empty, options
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.outages import run_through_outages
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.cli.restore.granting import grant_before_planning
@@ -129,6 +130,12 @@ def restore(arguments: RestoreOptions) -> int:
     if arguments.is_local:
         return _restore_volumes(arguments)
     cluster = cluster_of(arguments)
+    if arguments.all_pvcs or arguments.reserve:
+        return run_through_outages([cluster], arguments, lambda: _restore_in_cluster(cluster, arguments))
+    return _restore_in_cluster(cluster, arguments)
+
+
+def _restore_in_cluster(cluster: Cluster, arguments: RestoreOptions) -> int:
     if arguments.all_namespaces:
         name = _cluster_bank_of(cluster, arguments)
         arguments.check_cluster_bank(name)

@@ -32,7 +32,7 @@ from cinderbank.client.restore.planner import start_restores
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
 from cinderbank.client.times import format_local_and_utc
-from cinderbank.errors import CinderbankError, Forbidden, format_names
+from cinderbank.errors import CinderbankError, Forbidden, KubeAuthRefused, Unavailable, format_names
 from cinderbank.kube.objects import Raw
 from cinderbank.runs.quota import QUOTA_CACHE_TTL
 
@@ -83,7 +83,7 @@ class Recovery:
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._progress.clear()
-        if kind is KeyboardInterrupt:
+        if kind is not None and issubclass(kind, KeyboardInterrupt | Unavailable | KubeAuthRefused):
             # Only this command starts the later namespaces and waves, so waiting for the operator is not enough.
             say(
                 "The restores that have begun continue in the cluster, but no others start. Do not sync yet: run the"
@@ -216,6 +216,7 @@ class Recovery:
         while not (labels.isdisjoint(followed.unsettled) and is_confirmed()):
             if has_waited_enough(self._restores.values(), self._arguments, self._began, followed.changed_at):
                 return is_confirmed()
+            followed.outages.endure()
             self.pause()
         return True
 

@@ -76,7 +76,7 @@ class OperatorSource:
         return [each for each in self.sample() if each.volume_id in volume_ids]
 
     def gaps(self) -> list[RunWarning]:
-        bank, outdated = self.synced
+        bank, outdated, _ = self.synced
         return [*from_cluster.catalog_warnings(bank, newest_only=self.needs_only_newest), *outdated]
 
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:

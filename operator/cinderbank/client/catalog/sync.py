@@ -23,6 +23,8 @@ class CatalogSyncResult(NamedTuple):
     bank: Raw
     warnings: tuple[RunWarning, ...] = ()
     """Why the catalog is not current."""
+    reason: str = ""
+    """The reason of that in the BackupBank's status, if it has one."""
 
 
 def can_request_sync(bank: Raw) -> bool:
@@ -38,21 +40,32 @@ def request_sync(cluster: Cluster, bank: Raw) -> Raw:
 
 def sync_and_wait(cluster: Cluster, bank: Raw) -> CatalogSyncResult:
     """Wait for a catalog sync that begins after this call, if one can be requested. A failure is only a warning: it
-    must not prevent a restore."""
+    must not prevent a restore. A command that waits out outages first does that."""
+    result = _sync_once(cluster, bank)
+    since = time.monotonic()
+    outages = cluster.outages
+    while outages.is_outage(result.reason) and outages.pause(result.reason, result.warnings[0].message, since):
+        result = _sync_once(cluster, result.bank)
+    return result
+
+
+def _sync_once(cluster: Cluster, bank: Raw) -> CatalogSyncResult:
     if not can_request_sync(bank):
         return CatalogSyncResult(bank)
     deadline, requests = time.monotonic() + SYNC_TIMEOUT_SECONDS, set[str]()
     try:
         bank = request_sync(cluster, bank)
-        while time.monotonic() < deadline:
+        while not cluster.outages.is_past(deadline):
             found, catalog = BackupBank(bank), _catalog_status(bank)
             if request := found.metadata.annotations.get(SYNC_ANNOTATION):
                 requests.add(request)  # a later request of another user is as good as ours
             if catalog.observed_request in requests and (catalog.reason or not catalog.pending):
-                return _outdated_result(bank, catalog.reason) if catalog.reason else CatalogSyncResult(bank)
+                if catalog.reason:
+                    return _outdated_result(bank, catalog.reason, catalog.reason)
+                return CatalogSyncResult(bank)
             ready = found.condition("Ready")
             if ready.status == "False" and ready.reason != StoreFull.default_reason:
-                return _outdated_result(bank, f"the bank is not Ready ({ready.reason})")
+                return _outdated_result(bank, f"the bank is not Ready ({ready.reason})", ready.reason)
             cluster.pause()
             bank = cluster.again(bank)
     except CinderbankError as error:
@@ -64,8 +77,8 @@ def _catalog_status(bank: Raw) -> CatalogStatus:
     return or_empty(BackupBank(bank).status.catalog, CatalogStatus)
 
 
-def _outdated_result(bank: Raw, reason: str) -> CatalogSyncResult:
+def _outdated_result(bank: Raw, cause: str, reason: str = "") -> CatalogSyncResult:
     at = _catalog_status(bank).last_sync_time
     since = f" made after {format_time(at)}" if at else ""
-    message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {reason}"
-    return CatalogSyncResult(bank, (RunWarning(NOT_ALL_SEARCHED, message),))
+    message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {cause}"
+    return CatalogSyncResult(bank, (RunWarning(NOT_ALL_SEARCHED, message),), reason)

@@ -39,9 +39,15 @@ def build_run(
 
 def read_run(cluster: Cluster, run: str) -> dict[str, Raw]:
     """Return the VolumeBackups of a run that exist, by PVC."""
+    return run_among(cluster.all(VOLUME_BACKUP, f"{ORDER_LABEL}={run}"), run)
+
+
+def run_among(backups: Iterable[Raw], run: str) -> dict[str, Raw]:
     found = {}
-    for raw in cluster.all(VOLUME_BACKUP, f"{ORDER_LABEL}={run}"):
-        if pvc := VolumeBackup(raw).spec.source.persistent_volume_claim:
+    for raw in backups:
+        backup = VolumeBackup(raw)
+        pvc = backup.spec.source.persistent_volume_claim
+        if pvc and backup.metadata.labels.get(ORDER_LABEL) == run:
             found[pvc.name] = raw
     return found
 

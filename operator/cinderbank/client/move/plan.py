@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from cinderbank.bank.store.interface import map_parallel
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_reserved
@@ -16,7 +17,7 @@ from cinderbank.client.move.request import MoveRequest, names_pvc
 from cinderbank.client.move.sides import is_temporary_pvc
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
-from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, prefix_errors
+from cinderbank.errors import CinderbankError, InvalidSpec, KubeAuthRefused, SourceGone, prefix_errors
 from cinderbank.kube.objects import VOLUME_RESTORE
 from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.runs.quota import QuotaNeed, find_shortage
@@ -54,8 +55,11 @@ def plan_move(source: Cluster, target: Cluster, request: MoveRequest, projects: 
         raise InvalidSpec("every PVC is excluded, so there is nothing to move")
 
     def attempt(namespace: str) -> NamespacePlan | CinderbankError:
+        sides = Cluster(source.api, namespace), Cluster(target.api, namespace)
         try:
-            return plan_namespace(Cluster(source.api, namespace), Cluster(target.api, namespace), request, projects)
+            return source.outages.repeat(partial(plan_namespace, *sides, request, projects))
+        except KubeAuthRefused:
+            raise  # it is no problem of one namespace
         except CinderbankError as error:
             return error
 

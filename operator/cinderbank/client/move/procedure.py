@@ -7,14 +7,17 @@
 | restore exactly those backups | target | the same, with the restores canceled, unless a PVC has changed |
 | resume the scheduled backups, and start a run | target | the source stays suspended |
 | record the volumes as moved | source | |
+
+An outage is no failure. Each request waits for its end (kube/outages.py), and one that lasts too long only interrupts.
 """
 
 from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from http import HTTPStatus
 from typing import TypeVar
 
 from cinderbank.api.view import AnyKind, VolumeBackup
@@ -29,7 +32,8 @@ from cinderbank.client.move.plan_namespace import PVC_IN_USE, TARGET_MAY_BE_NEWE
 from cinderbank.client.move.record import Attempt, MovedVolume, is_detached, is_untouched, read_record, write_record
 from cinderbank.client.move.restores import TargetState, is_ready_for_pods, order_of, restored_volume_id
 from cinderbank.client.move.sides import list_pvcs
-from cinderbank.client.move.workloads import workloads_using
+from cinderbank.client.move.site_watch import SiteWatch
+from cinderbank.client.move.workloads import workloads_among, workloads_using
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.lookup import volumes_of_pvcs
 from cinderbank.client.pvc.reserved_volumes import lost_reservations
@@ -41,7 +45,7 @@ from cinderbank.errors import (
     CinderbankError,
     Conflict,
     Forbidden,
-    OutcomeUnknown,
+    KubeAuthRefused,
     ResourceFailed,
     SourceGone,
     Unavailable,
@@ -49,13 +53,13 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.kube.outages import ReportedOutages, is_outage_reason
 from cinderbank.mappings import value_at
 from cinderbank.runs.state import required
 
 SOURCE_CHANGED = "SourceChanged"
 MAX_DETACH_SECONDS = 600
 """Kubernetes detaches the volumes of a dead node after six minutes."""
-MAX_OUTAGE_SECONDS = 300
 MAX_STALLED_SECONDS = 120
 MAX_CANCEL_SECONDS = 600
 
@@ -65,7 +69,7 @@ Steps = Generator[None, None, T]
 
 
 class NamespaceMove:
-    def __init__(self, plan: NamespacePlan) -> None:
+    def __init__(self, plan: NamespacePlan, at_source: SiteWatch, at_target: SiteWatch) -> None:
         self.plan = plan
         self.backups: dict[str, Raw] = {}
         self.restores: dict[str, PvcRestore] = {}
@@ -79,6 +83,11 @@ class NamespaceMove:
         """The side whose backups or restores are in progress."""
         self._source = plan.source.cluster
         self._target = plan.target.cluster
+        self._at_source = at_source
+        self._at_target = at_target
+        self._outages = self._source.outages
+        self._reported_outages = ReportedOutages(self._outages)
+        self._outages_checked = self._outages.ended
         self._attempt = plan.interrupted
         self._may_have_restores = plan.interrupted is not None
         self._stalled_since: dict[str, float] = {}
@@ -89,25 +98,34 @@ class NamespaceMove:
         return [each.raw for each in self.restores.values()] or [*self.backups.values()]
 
     def run(self) -> Steps[None]:
-        """Move the namespace. A failure becomes `problem`."""
+        """Move the namespace. A failure becomes `problem`. Raises the CinderbankError of an interruption."""
         try:
             attempt = yield from self._begin()
             yield from self._back_up(attempt)
             yield from self._restore()
         except CinderbankError as error:
+            if _is_interruption(error):
+                raise
             yield from self.give_up(problem_of(error))
             return
         try:
-            yield from _retry(partial(self._hand_over, attempt))
+            self._hand_over(attempt)
         except CinderbankError as error:
+            if _is_interruption(error):
+                raise
             self.problem = problem_of(error)  # the target has all data, which no later failure may throw away
 
     def check_again(self) -> Steps[None]:
-        """Set `problem` if the source of this completed move has been used meanwhile."""
+        """Set `problem` if the source of this completed move has been used meanwhile. Raises like `run`."""
+        self.is_completed = False  # until this has shown that the applications may start
+        yield
         try:
-            yield from _retry(self._verify_source)
+            self._verify_source()
         except CinderbankError as error:
+            if _is_interruption(error):
+                raise
             self.problem = problem_of(error)
+        self.is_completed = True
 
     def _begin(self) -> Steps[Attempt]:
         attempt = self._attempt
@@ -116,9 +134,9 @@ class NamespaceMove:
             yield from self._cancel_restores(keep=())
             volumes = yield from self._wait_until_detached()
             attempt = self.plan.new_attempt(secrets.token_hex(8), volumes)
-            yield from _retry(partial(write_record, self._source, self.plan.record.with_attempt(attempt)))
+            write_record(self._source, self.plan.record.with_attempt(attempt))
             self._attempt = attempt
-        yield from _retry(partial(suspend_backups, self._source, self.plan.source.site))
+        suspend_backups(self._source, self.plan.source.site)
         yield  # the operator confirms all namespaces at once
         wait_for_policies(self._source, suspended=True)
         return attempt
@@ -126,21 +144,23 @@ class NamespaceMove:
     def _wait_until_detached(self) -> Steps[dict[str, VolumeFacts]]:
         """A node unmounts a volume only after its Pod is gone, and may write to it until then."""
         deadline = time.monotonic() + MAX_DETACH_SECONDS
-        while True:
-            volumes = yield from _retry(self._read_volumes)
-            attached = [f"{pvc} ({each.status})" for pvc, each in volumes.items() if not is_detached(each)]
-            if not attached:
-                return volumes
-            if time.monotonic() > deadline:
+        volumes = self._read_volumes()
+        while attached := [f"{pvc} ({each.status})" for pvc, each in volumes.items() if not is_detached(each)]:
+            if self._outages.is_past(deadline):
                 message = f"no Pod uses these PVCs, but Cinder has not detached them: {format_names(attached)}"
                 raise ResourceFailed(message, reason=PVC_IN_USE)
             yield from self._pause()
+            listed = self._at_source.volumes(self.plan.source.project)
+            if all(each.id not in listed or is_detached(listed[each.id]) for each in volumes.values()):
+                volumes = self._read_volumes()  # the list may be minutes old if another namespace has waited since
+        return volumes
 
     def _back_up(self, attempt: Attempt) -> Steps[None]:
         for body in self.plan.final_backups(attempt.run).values():
-            yield from _retry(partial(create_once, self._source, body))
+            create_once(self._source, body)
         while True:
-            self.backups = yield from _retry(partial(backups.read_run, self._source, attempt.run))
+            yield from self._pause_and_verify()
+            self.backups = backups.run_among(self._at_source.backups_of_moves(self.plan.namespace), attempt.run)
             if missing := self.plan.pvcs.keys() - self.backups.keys():
                 raise SourceGone(f"the final VolumeBackup of {format_names(sorted(missing))} was deleted")
             self._note_stalled(self.backups.values())
@@ -149,40 +169,40 @@ class NamespaceMove:
                     raise _failure_of(raw, self.plan.source.site)
             if all(map(has_succeeded, self.backups.values())):
                 return
-            yield from self._pause()
 
     def _restore(self) -> Steps[None]:
         """Give each PVC of the target its final backup. This replaces volumes at a site that may be live."""
-        yield from _retry(self._require_own_attempt)
+        self._require_own_attempt()
         self.working_at = self.plan.target
         yield from self._keep_only_restores_of_final_backups()
         # From here on, no restore of ours can give a PVC older data.
-        checked = yield from _retry(self._check_missing_restores)
+        checked = self._check_missing_restores()
         # The checks may have taken minutes. The next step cannot be taken back once a Pod has started, so look again.
-        yield from _retry(self._verify_source)
-        yield from _retry(self._require_no_pods)
-        yield from self._start_restores(checked)
+        self._verify_source()
+        _require_none_at_target(workloads_using(self._target, self._pvcs_without_data()))
+        self._start_restores(checked)
         # Every PVC has a restore of its final backup, and the operator finishes those without this command.
         yield from self._wait_until_restored()
-        yield from _retry(self._require_reservations)
+        self._require_reservations()
         # The target has the data of the final backups. That is all data only if the source is still untouched.
-        yield from _retry(self._verify_source)
+        self._verify_source()
 
     def _keep_only_restores_of_final_backups(self) -> Steps[None]:
-        state = yield from _retry(self._read_target)
+        state = self._read_target()
         self.restores = state.restores_of(self.backups)
         yield from self._cancel_restores(keep=[each.name for each in self.restores.values()])
 
-    def _start_restores(self, checked: Sequence[PlannedRestore]) -> Steps[None]:
-        state = yield from _retry(self._read_target)
+    def _start_restores(self, checked: Sequence[PlannedRestore]) -> None:
+        state = self._read_target()
         self._may_have_restores = True  # before the request, whose answer may be lost
         for body in state.build(checked):
-            restore = PvcRestore((yield from _retry(partial(create_once, self._target, body))))
+            restore = PvcRestore(create_once(self._target, body))
             self.restores[restore.claim] = restore
 
     def _wait_until_restored(self) -> Steps[None]:
         while True:
-            state = yield from _retry(self._read_target)
+            yield from self._pause_and_verify()
+            state = self._watch_target()
             self.restores = self._current_restores(state)
             self._note_stalled(each.raw for each in self.restores.values())
             self._require_no_failed_restore()
@@ -190,7 +210,6 @@ class NamespaceMove:
                 self._require_restored_volumes(state)
                 if not self._has_unbound_pvc(state):
                     return
-            yield from self._pause()
 
     def _require_reservations(self) -> None:
         try:
@@ -213,9 +232,8 @@ class NamespaceMove:
         dry_runs = check_named(partial(check_with_operator, self._target), specs)
         for each in dry_runs:
             if problem := each.problem:
-                raise ResourceFailed(
-                    f"the target cannot restore {each.label}: {problem.message}", reason=problem.reason
-                )
+                message = f"the target cannot restore {each.label}: {problem.message}"
+                raise ResourceFailed(message, reason=problem.reason)
         return dry_runs
 
     def _current_restores(self, state: TargetState) -> dict[str, PvcRestore]:
@@ -242,18 +260,20 @@ class NamespaceMove:
         return any(pvc in state.volumes and not each.is_completed for pvc, each in self.restores.items())
 
     def _note_stalled(self, objects: Iterable[Raw]) -> None:
-        """Record since when this command has seen each object Stalled. The cause may have ended while none ran."""
+        """Record since when this command has seen each object Stalled. The cause may have ended while none ran.
+        Raises Unavailable if an outage has held one up for too long."""
         for raw in objects:
             found = AnyKind(raw)
-            waits_for_others = found.condition("Stalled").reason == "WaitingForSet"
-            if is_stalled(raw) and not has_succeeded(raw) and not waits_for_others:
+            only_waits = self._reported_outages.note(raw) or found.condition("Stalled").reason == "WaitingForSet"
+            if is_stalled(raw) and not has_succeeded(raw) and not only_waits:
                 self._stalled_since.setdefault(found.metadata.uid, time.monotonic())
             else:
                 self._stalled_since.pop(found.metadata.uid, None)
+        self._reported_outages.endure()
 
     def _is_stuck(self, raw: Raw) -> bool:
         since = self._stalled_since.get(AnyKind(raw).metadata.uid)
-        return since is not None and time.monotonic() - since > MAX_STALLED_SECONDS
+        return since is not None and self._outages.is_past(since + MAX_STALLED_SECONDS)
 
     def _hand_over(self, attempt: Attempt) -> None:
         resume_backups(self._target)
@@ -272,24 +292,24 @@ class NamespaceMove:
 
     def _pause(self) -> Steps[None]:
         yield
-        yield from _retry(self._require_no_pods)
+        namespace = self.plan.namespace
+        _require_none_at_source(workloads_among(self._at_source.pods(namespace), self.plan.pvcs))
+        _require_none_at_target(workloads_among(self._at_target.pods(namespace), self._pvcs_without_data()))
 
-    def _require_no_pods(self) -> None:
-        self._require_no_source_pods()
+    def _pause_and_verify(self) -> Steps[None]:
+        yield from self._pause()
+        if self._outages.ended != self._outages_checked:  # a Pod may have come and gone while nobody could look
+            self._verify_source()
+
+    def _pvcs_without_data(self) -> set[str]:
         known: Mapping[str, PvcRestore] = self.restores or self.plan.underway
-        ready = [pvc for pvc, each in known.items() if is_ready_for_pods(each)]
-        if users := workloads_using(self._target, self.plan.pvcs.keys() - ready):
-            message = f"these workloads have started at the target before their data: {', '.join(users)}"
-            raise ResourceFailed(message, reason=PVC_IN_USE)
-
-    def _require_no_source_pods(self) -> None:
-        if users := workloads_using(self._source, self.plan.pvcs):
-            raise _source_changed(f"these workloads have started at the source: {', '.join(users)}")
+        return self.plan.pvcs.keys() - {pvc for pvc, each in known.items() if is_ready_for_pods(each)}
 
     def _verify_source(self) -> None:
         """Raise unless the final backups have all data of the source. Cinder also shows a Pod that has come and gone."""
         before = required(self._attempt).volumes
-        self._require_no_source_pods()
+        self._outages_checked = self._outages.ended
+        _require_none_at_source(workloads_using(self._source, self.plan.pvcs))
         planned = {(pvc, self.plan.source.volume_name(pvc)) for pvc in self.plan.pvcs}
         pvcs = list_pvcs(self._source)
         present = {(name, value_at(pvc, "spec.volumeName")) for name, pvc in pvcs.items() if self.plan.selects(name)}
@@ -306,7 +326,7 @@ class NamespaceMove:
     def _read_volumes(self) -> dict[str, VolumeFacts]:
         found = {}
         for pvc, move in self.plan.pvcs.items():
-            volume = self.plan.source.project.cinder.find_volume(move.volume.id)
+            volume = self._outages.repeat(partial(self.plan.source.project.cinder.find_volume, move.volume.id))
             if volume is None:
                 raise SourceGone(f"volume {move.volume.id} of the PVC {pvc} was deleted at the source")
             found[pvc] = volume
@@ -315,6 +335,11 @@ class NamespaceMove:
     def _read_target(self) -> TargetState:
         history = RestoreHistory(self._target.all(VOLUME_RESTORE))
         return TargetState(order_of(self.plan.source.site), history, volumes_of_pvcs(self._target))
+
+    def _watch_target(self) -> TargetState:
+        restores, pvcs = self._at_target.restores_and_pvcs(self.plan.namespace)
+        volumes = {each["metadata"]["name"]: value_at(each, "spec.volumeName") or "" for each in pvcs}
+        return TargetState(order_of(self.plan.source.site), RestoreHistory(restores), volumes)
 
     # After a failure.
 
@@ -369,17 +394,15 @@ class NamespaceMove:
     def _cancel_restores(self, keep: Collection[str]) -> Steps[None]:
         """Cancel our unfinished restores, and wait for their end. That deletes only volumes that no PVC has had."""
         deadline = time.monotonic() + MAX_CANCEL_SECONDS
-        while True:
-            state = yield from _retry(self._read_target)
-            unwanted = [each for each in self._unfinished(state) if each.name not in keep]
-            if not unwanted:
-                return
-            if time.monotonic() > deadline:
+        state = self._read_target()
+        while unwanted := [each for each in self._unfinished(state) if each.name not in keep]:
+            if self._outages.is_past(deadline):
                 raise Unavailable(f"the target has not canceled {format_names([each.title for each in unwanted])}")
             for each in unwanted:
                 if not each.view.spec.cancel:
                     cancel(self._target, each.raw)
             yield
+            state = self._watch_target()
 
     def _unfinished(self, state: TargetState) -> Iterator[PvcRestore]:
         """Yield the running restores of these PVCs and of the attempt. Other reservations are of completed moves."""
@@ -402,16 +425,10 @@ def advance(moves: Sequence[Steps[None]]) -> list[Steps[None]]:
     return waiting
 
 
-def _retry(step: Callable[[], T]) -> Steps[T]:
-    """Repeat an idempotent step through a short outage, which must not throw away hours of transfer."""
-    deadline = time.monotonic() + MAX_OUTAGE_SECONDS
-    while True:
-        try:
-            return step()
-        except (Unavailable, OutcomeUnknown):
-            if time.monotonic() > deadline:
-                raise
-        yield
+def _is_interruption(error: CinderbankError) -> bool:
+    """Return True if the error says nothing about the move, which then stays as it is for the same command."""
+    has_list_expired = isinstance(error, SourceGone) and error.status_code == HTTPStatus.GONE
+    return isinstance(error, KubeAuthRefused) or is_outage_reason(error.reason) or has_list_expired
 
 
 def _failure_of(raw: Raw, site: str) -> CinderbankError:
@@ -422,6 +439,17 @@ def _failure_of(raw: Raw, site: str) -> CinderbankError:
 def _created_early(pvcs: Sequence[str]) -> CinderbankError:
     message = f"these PVCs have got other volumes at the target during the move: {format_names(pvcs)}"
     return ResourceFailed(message, reason=TARGET_MAY_BE_NEWER)
+
+
+def _require_none_at_source(workloads: Sequence[str]) -> None:
+    if workloads:
+        raise _source_changed(f"these workloads have started at the source: {', '.join(workloads)}")
+
+
+def _require_none_at_target(workloads: Sequence[str]) -> None:
+    if workloads:
+        message = f"these workloads have started at the target before their data: {', '.join(workloads)}"
+        raise ResourceFailed(message, reason=PVC_IN_USE)
 
 
 def _source_changed(message: str) -> CinderbankError:

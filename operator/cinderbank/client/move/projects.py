@@ -6,6 +6,7 @@ import threading
 from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import CinderbankError
@@ -42,7 +43,7 @@ class Projects:
         with self._lock:
             if key not in self._results:
                 try:
-                    self._results[key] = self._read(cloud)
+                    self._results[key] = cluster.outages.repeat(partial(self._read, cloud))
                 except CinderbankError as error:
                     error.message = f"a move reads Cinder from this machine (docs/failback.md), but: {error.message}"
                     self._results[key] = error

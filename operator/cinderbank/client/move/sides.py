@@ -20,9 +20,10 @@ from cinderbank.client.policy.specs import policy_body
 from cinderbank.client.pvc.all_namespaces import check_namespace, create_namespace
 from cinderbank.client.pvc.rollbacks import RestoreHistory
 from cinderbank.client.suspension import site_to_suspend, suspended_site
-from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.errors import InvalidSpec, Unavailable, format_names
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
@@ -148,7 +149,7 @@ def _own_site(cluster: Cluster, bank: BackupBank) -> str:
 
 def sync_catalog(cluster: Cluster, bank: BackupBank) -> list[str]:
     """Bring the catalog up to date, and return the warnings if it may still lack backups."""
-    synced, outdated = sync_and_wait(cluster, dict(bank.raw))
+    synced, outdated, _ = sync_and_wait(cluster, dict(bank.raw))
     return [each.message for each in (*catalog_warnings(synced, newest_only=True), *outdated)]
 
 
@@ -215,6 +216,8 @@ def _require_ready(bank: BackupBank | ClusterBackupBank, role: str) -> None:
     if not bank.holds("Ready"):
         ready = bank.condition("Ready")
         message = f"the {role}'s bank {bank.metadata.name} is not Ready: {ready.reason}: {ready.message}"
+        if is_outage_reason(ready.reason):
+            raise Unavailable(message, reason=ready.reason)
         raise InvalidSpec(message, reason="BankNotReady")
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from cinderbank.client.cluster import Cluster
 from cinderbank.kube.objects import Raw
@@ -14,8 +14,12 @@ def workloads_using(cluster: Cluster, pvcs: Collection[str]) -> list[str]:
     """Return KIND/NAME of the workloads whose Pods use these PVCs. A Pod that is Pending or Terminating counts."""
     if not pvcs:
         return []
+    return workloads_among(cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"), pvcs)
+
+
+def workloads_among(pods: Iterable[Raw], pvcs: Collection[str]) -> list[str]:
     found = set()
-    for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
+    for pod in pods:
         if value_at(pod, "status.phase") in ("Succeeded", "Failed"):
             continue
         volumes = value_at(pod, "spec.volumes") or ()

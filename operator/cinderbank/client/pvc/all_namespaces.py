@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from cinderbank.api.cluster_backup_bank import NamespaceSelector
 from cinderbank.api.view import EPOCH, AnyKind, BackupBank, ClusterBackupBank
@@ -49,12 +50,18 @@ def default_cluster_bank(cluster: Cluster, bank: str | None) -> str | None:
 
 def wait_until_accepted(cluster: Cluster, name: str, deadline: float) -> ClusterBackupBank:
     """Return a ClusterBackupBank once the operator has checked its prefix. Raises InvalidSpec, Unavailable."""
+    return cluster.outages.repeat(partial(_wait_until_accepted, cluster, name, deadline))
+
+
+def _wait_until_accepted(cluster: Cluster, name: str, deadline: float) -> ClusterBackupBank:
     deadline = min(deadline, time.monotonic() + ACCEPT_TIMEOUT_SECONDS)
     while not (parent := ClusterBackupBank(cluster.get(CLUSTER_BACKUP_BANK, name))).holds("Accepted"):
         if not parent.raw:
             raise InvalidSpec(f"there is no ClusterBackupBank {name!r}; apply its manifest", reason="BankNotFound")
-        if parent.holds("Accepted") is False or time.monotonic() > deadline:
-            ready, error_type = parent.condition("Ready"), InvalidSpec if parent.holds("Stalled") else Unavailable
+        ready = parent.condition("Ready")
+        is_held_up = cluster.outages.is_outage(ready.reason)
+        if parent.holds("Accepted") is False or is_held_up or cluster.outages.is_past(deadline):
+            error_type = InvalidSpec if parent.holds("Stalled") else Unavailable
             raise error_type(f"ClusterBackupBank {name} is not accepted: {ready.message}", reason=ready.reason)
         cluster.pause()
     return parent
@@ -107,6 +114,8 @@ class PendingBanks:
         self._causes: dict[str, str] = {}
         """Why each namespace is not ready yet."""
         self._stalled: set[str] = set()
+        self._held_since: dict[str, float] = {}
+        """Since when an outage has held up the bank of each namespace."""
         self._results: dict[str, ObjectProblem | None] = {}
 
     @property
@@ -142,7 +151,7 @@ class PendingBanks:
                 self._causes.clear()
         else:
             self._failed_lists = 0
-            if self._causes.keys() <= self._stalled or time.monotonic() > self._ends_at:
+            if self._causes.keys() <= self._stalled or self._home.outages.is_past(self._ends_at):
                 for namespace, cause in self._causes.items():
                     self._results[namespace] = explain_reason("BankNotReady", f"BackupBank {self._name}: {cause}")
                 self._causes.clear()
@@ -165,12 +174,21 @@ class PendingBanks:
         if bank.spec.cluster_bank != self._name:
             self._causes[namespace] = "it does not belong to the ClusterBackupBank"
             self._stalled.add(namespace)
+        elif self._home.outages.is_outage(bank.condition("Ready").reason):
+            self._wait_out(namespace, bank.condition("Ready").reason, bank.condition("Ready").message)
         elif bank.holds("Stalled"):
             self._stalled.add(namespace)
         elif bank.spec.catalog.suspend or (catalog and catalog.last_sync_time and not catalog.pending):
             del self._causes[namespace]
             self._results[namespace] = None
             self._ends_at = min(self._deadline, time.monotonic() + IDLE_TIMEOUT_SECONDS)
+        elif catalog and catalog.reason and self._home.outages.is_outage(catalog.reason):
+            self._wait_out(namespace, catalog.reason, catalog.message or catalog.reason)
+
+    def _wait_out(self, namespace: str, reason: str, message: str) -> None:
+        since = self._held_since.setdefault(namespace, time.monotonic())
+        if not self._home.outages.endure(reason, message, since):
+            self._stalled.add(namespace)
 
 
 def problem_of(error: CinderbankError) -> ObjectProblem:

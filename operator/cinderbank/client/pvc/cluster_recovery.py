@@ -131,7 +131,7 @@ class ClusterRecovery:
     def preview(self, excluded: Collection[str]) -> RecoveryPlan:
         """Return the plan to confirm, and create nothing. Raises InvalidSpec if the bucket has nothing to restore."""
         with closing(self._bucket.store(self._spec.bank.s3.prefix or "")) as store:
-            names = list_namespace_banks(store)
+            names = self._home.outages.repeat(partial(list_namespace_banks, store))
             where = store.where()
         if names and (unknown := sorted(set(excluded).difference(names))):
             raise InvalidSpec(f"--exclude-namespace: {where} has no bank of {format_names(unknown)}")
@@ -220,7 +220,7 @@ class ClusterRecovery:
 
     def _attempt(self, step: Callable[[ClusterBackend], RecoveryPlan], name: str) -> RecoveryPlan:
         try:
-            return step(self._backend.for_bank(name, self._name))
+            return self._home.outages.repeat(partial(step, self._backend.for_bank(name, self._name)))
         except Exception as error:  # noqa: BLE001 - no data of a team may stop the recovery of the others
             return refused_plan(name, all_namespaces.problem_of(as_cinderbank_error(error)))
 

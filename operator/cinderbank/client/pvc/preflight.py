@@ -12,7 +12,7 @@ from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import explain_for_restore
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.dry_runs import RestoreCheck, read_warnings
-from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import ENCRYPTION_TAG, ChunkPresence, FreeQuota, RunWarning, size_gib
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
@@ -70,6 +70,8 @@ class Preflight:
         )
         try:
             plan = self.plan(bank, about, spec)
+        except Unavailable:
+            raise
         except CinderbankError as error:  # it concerns only this PVC
             return replace(check, problem=explain_for_restore(error.reason, error.message, spec, namespace))
         return replace(

@@ -9,9 +9,10 @@ from collections.abc import Callable, Collection
 
 from cinderbank.client.advice import has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, has_ended
-from cinderbank.errors import SourceGone, Unavailable
+from cinderbank.errors import SourceGone
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.kube.outages import ReportedOutages
 
 _FRONT_NAMESPACES = 9
 """The operator serves restores roughly in the order of their creation, so the oldest unsettled ones change most."""
@@ -20,13 +21,14 @@ _OTHER_READS = 1
 
 
 class RecoveryRestores:
-    """The restores by their label, NAMESPACE/PVC. One is settled if it has succeeded or is stalled. `on_read` gets
-    each restore that was just read, or None for one that somebody has deleted, which is dropped."""
+    """The restores by their label, NAMESPACE/PVC. One is settled if it has succeeded, or is stalled by more than an
+    outage. `on_read` gets each restore that was just read, or None for one that was deleted, which is dropped."""
 
     def __init__(self, api: KubeApi, on_read: Callable[[str, Raw | None], None]) -> None:
         self.by_label: dict[str, Raw] = {}
         self.unsettled: set[str] = set()
         self.changed_at = time.monotonic()
+        self.outages = ReportedOutages(api.outages)
         self._api = api
         self._on_read = on_read
         self._labels: dict[str, set[str]] = {}
@@ -39,7 +41,8 @@ class RecoveryRestores:
             self.changed_at = time.monotonic()
         self.by_label[label] = raw
         self._labels.setdefault(raw["metadata"]["namespace"], set()).add(label)
-        if has_succeeded(raw) or is_stalled(raw):
+        is_held_up = self.outages.note(raw)
+        if has_succeeded(raw) or (is_stalled(raw) and not is_held_up):
             self.unsettled.discard(label)
         else:
             self.unsettled.add(label)
@@ -54,7 +57,7 @@ class RecoveryRestores:
                 return
 
     def read_all(self) -> bool:
-        """Read the settled restores too, as they may have failed since. Return False if the API server is down."""
+        """Read the settled restores too, as they may have failed since. Return False if a list has expired."""
         return all(map(self._read, self._labels))
 
     def _longest_unread(self, namespaces: Collection[str], count: int) -> list[str]:
@@ -64,7 +67,7 @@ class RecoveryRestores:
         self._last_read[namespace] = next(self._reads)
         try:
             listed = {raw["metadata"]["uid"]: raw for raw in Cluster(self._api, namespace).all(VOLUME_RESTORE)}
-        except (Unavailable, SourceGone):  # the latter if the list has expired between two pages
+        except SourceGone:  # the list has expired between two pages
             return False
         for label in sorted(self._labels[namespace]):
             known = self.by_label[label]
@@ -73,6 +76,7 @@ class RecoveryRestores:
             elif has_ended(known):
                 continue  # its result stands without the object
             else:
+                self.outages.forget(known)
                 del self.by_label[label]
                 self._labels[namespace].remove(label)
                 self.unsettled.discard(label)

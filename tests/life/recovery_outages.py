@@ -1,0 +1,91 @@
+"""Scenes of the runbook's command while a service is down. They begin as those of cluster_restore.py."""
+
+import random
+from functools import partial
+
+from tests.life import cluster_restore
+from tests.life.clock import MINUTE
+from tests.life.cluster_restore import COMMAND, DATA
+from tests.life.forks import in_fork
+from tests.life.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
+
+prepare = cluster_restore.prepare
+RUNBOOK = ("--same-run", "--yes", "--wait")
+
+
+def _when(site, holds, act):
+    """Calls `act` once, before the first request at which `holds` is true. That gets the number of the request."""
+    answer, requests = site.kube.answer, []
+
+    def count(*request):
+        requests.append(request)
+        if not holds(len(requests) - 1):
+            return answer(*request)
+        site.kube.answer = answer
+        act()
+        return site.kube.answer(*request)
+
+    site.kube.answer = count
+    return requests
+
+
+def a_long_outage_ends_with_75_and_the_repeat_continues(site):
+    def check(moment, service):
+        site.fail_over()
+        _when(site, moment, lambda: service(site, 25 * MINUTE))
+        began = site.clock.seconds
+        assert "may begin" not in site.restore(*RUNBOOK, code=75).text
+        assert 15 * MINUTE <= site.clock.seconds - began < 20 * MINUTE
+        site.restore(*RUNBOOK, says=["The sync may begin"])
+        assert site.restored() == [*DATA]
+
+    for case in (
+        (lambda _: True, cinder_is_down),
+        (lambda _: site.restored(), cinder_is_down),
+        (lambda _: site.restored(), api_server_is_down),
+        (lambda _: True, store_is_down),
+    ):
+        in_fork(partial(check, *case))
+
+
+def _down_at_random_requests(site, seeds, words, before=lambda: None):
+    def count_requests():
+        site.fail_over()
+        before()
+        requests = _when(site, lambda _: False, None)
+        assert site.command(*words, *RUNBOOK).code == 0
+        return len(requests)
+
+    requests = in_fork(count_requests)
+
+    def check(seed):
+        rng = random.Random(seed)
+        service, request, seconds = SERVICES[seed % len(SERVICES)], rng.randrange(requests), random_seconds(rng)
+        site.fail_over()
+        before()
+        _when(site, lambda number: number >= request, lambda: service(site, seconds))
+        done = site.command(*words, *RUNBOOK)
+        assert done.code == 0, f"seed {seed}: {service.__name__}, {request}, {seconds} s: {done.text}"
+        site.run(seconds)
+        wanted = {key: content for key, content in DATA.items() if words == COMMAND or key[0] in words}
+        assert site.restored() == [*wanted]
+        site.sync(wanted)
+
+    for seed in seeds:
+        in_fork(partial(check, seed))
+
+
+def each_service_is_down_at_a_random_request(site):
+    _down_at_random_requests(site, range(4), COMMAND)
+
+
+def many_outages_at_random_requests(site):
+    _down_at_random_requests(site, range(4, 52), COMMAND)
+
+
+def many_outages_in_the_recovery_of_one_namespace(site):
+    def create_namespace():
+        site.add_namespace("team")
+        site.run(2 * MINUTE)
+
+    _down_at_random_requests(site, range(24), ("restore", "--all-pvcs", "-n", "team"), create_namespace)
