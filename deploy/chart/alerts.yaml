@@ -39,6 +39,14 @@ groups:
       summary: Namespace {{ $labels.namespace }} has attached volumes, but its scheduled backups are suspended.
       runbook: docs/alerts.md#cinderbanksuspendedinuse
 
+  - alert: CinderbankMoveUnfinished
+    expr: min without (instance, pod) (last_over_time(cinderbank_bank_move_unfinished[10m])) == 1
+    for: 1h  # a move that is still running has the mark too
+    labels: {severity: warning}
+    annotations:
+      summary: The move of namespace {{ $labels.namespace }} between two sites has not finished.
+      runbook: docs/alerts.md#cinderbankmoveunfinished
+
   - alert: CinderbankBankNotReady
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0

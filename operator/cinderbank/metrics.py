@@ -42,6 +42,7 @@ GAUGES = {
     "bank_ready": (BY_OBJECT, "1 if the BackupBank is Ready, else 0."),
     "bank_intact": (BY_OBJECT, "1 if the last BankCheck of the whole bank found no damage, else 0."),
     "bank_diverged_pvcs": (BY_OBJECT, "PVCs of the namespace that have diverged between this site and another."),
+    "bank_move_unfinished": (BY_OBJECT, "1 if a move of the namespace from or to this site has not finished, else 0."),
     "bank_size_bytes": (
         BY_OBJECT,
         (

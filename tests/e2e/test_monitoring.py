@@ -277,6 +277,16 @@ def test_a_volume_of_a_suspended_namespace_is_attached(alert: Alert, monitored: 
     wait_for(home, "vbp", "BackupsSucceeded")
 
 
+@scenario("CinderbankMoveUnfinished")
+def test_a_move_has_left_its_mark(alert: Alert, home: Namespace) -> None:
+    """test_move.py shows that a killed move leaves this mark."""
+    mark = {"sourceSite": "a", "targetSite": "b", "options": ["--from=a", "--to=b", f"--namespace={home.name}"]}
+    home.run("annotate", "backupbank", NAME, f"cinderbank.io/unfinished-move={json.dumps(mark)}")
+    alert.fires(showing="--from=a")
+    alert.follow("annotate")
+    alert.clears()
+
+
 @scenario("CinderbankDrillFailed")
 def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, home: Namespace) -> None:
     home.apply(policy(monitored.volume_id, drill={"volumeType": "retired"}))

@@ -209,7 +209,12 @@ def move_the_rest(sites):
         with sites.person.running("move", "--from=b", "--to=a", *scope, "--yes") as killed:
             restores.get(timeout=LIMIT_SECONDS)
         assert killed.process.returncode == -9
+    problems = [f'cinderbank get --problems --context {letter} -n "$NAMESPACE"' for letter in "ab"]
+    for command in problems:
+        assert "`cinderbank move --from=b --to=a --all-namespaces" in sites.follow(command, "blog")
     sites.follow(move)
+    for command in problems:
+        assert "has not finished" not in sites.follow(command, "blog")
     b.expect_backups(earlier, REST)  # the second command has reused the final runs
     first_run = a.expect_backups(earlier, ("block", "pages", "deleted"))
     assert a.volumes(*staying) == staying

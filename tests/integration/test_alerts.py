@@ -70,6 +70,12 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         {f"cinderbank_policy_suspended_in_use{{{each},{A}}}": "1x2 0x16 1x19 0x9" for each in (POLICY, BANK)},
         {2: False, 8: False, 26: True, 41: False},
     ),
+    "a move takes half an hour, and a later one is killed and continued": (
+        "CinderbankMoveUnfinished",
+        BANK,
+        {f"cinderbank_bank_move_unfinished{{{BANK},{A}}}": "1x29 0x9 1x79 0x9"},
+        {29: False, 70: False, 105: True, 122: False},
+    ),
     "a team's own policy sees an attached volume": (
         "CinderbankSuspendedInUse",
         'namespace="shop"',

@@ -10,8 +10,10 @@ from cinderbank.client.advice import is_reserved
 from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
+from cinderbank.ui.lists import build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.life.clock import DAY, MINUTE
-from tests.life.cluster import Killed
+from tests.life.cluster import Killed, copied
 from tests.life.control_plane import PODS
 from tests.life.forks import in_fork
 from tests.life.other_site import printed_commands
@@ -511,6 +513,131 @@ def a_pvc_that_is_created_too_early_fails_the_move(sites):
     sites.runs(SHOP, "other volumes at the target during the move: new", "--force-pvc", code=1)
     sites.runs(f"{SHOP} --force-pvc new")
     _has_moved(sites, "shop")
+
+
+def _reserve_at_a(sites):
+    """The shop moves to A, where nothing creates `new`. B then deletes its PVCs, as the move advises."""
+    sites.a.kube.remove(pvc_path("shop", "old"))
+    expected = sites.b.data("shop")
+    sites.runs(SHOP, "Reserved")
+    for name in ("files", "new"):
+        sites.b.kube.remove(pvc_path("shop", name))
+    sites.run(5 * MINUTE)
+    return expected
+
+
+def a_volume_that_is_only_reserved_moves_too(sites):
+    a, b = sites.a, sites.b
+    expected = _reserve_at_a(sites)
+    forth = "move --from a --to b -n shop --yes"
+    dry_run = forth.replace("--yes", "--dry-run")
+    _changes_nothing(sites, dry_run, "shop/new: its volume is only reserved at the source", code=0)
+
+    def left_out():
+        sites.runs(f"{forth} --exclude-pvc new", "NOT moved: shop/new")
+        assert not a.kube.get(pvc_path("shop", "new"))
+
+    def killed_after_the_creation():
+        sites.when(lambda: a.kube.get(pvc_path("shop", "new")), _kill)
+        assert sites.command(forth) is None
+        moved()
+
+    def moved():
+        sites.runs(forth, "Moved 2 PVCs")
+        for name in ("files", "new"):
+            b.add_pvc("shop", name)
+        sites.run()
+        assert b.data("shop") == expected
+
+    for case in (left_out, killed_after_the_creation, moved):
+        in_fork(case)
+
+
+def a_pvc_that_was_just_deleted_at_the_source_is_named(sites):
+    sites.b.kube.remove(pvc_path("shop", "new"))
+    sites.run(10)
+    sites.runs(f"{BACK} -n shop --dry-run", "shop/new: the last backups of the source have this PVC")
+
+
+def _unfinished_moves(sites, site):
+    """The commands that `get --problems` prints. The web UI and the metric must agree."""
+    commands = printed_commands(sites.runs(f"get -A --problems --context {site.letter}"), "move --from")
+    lists = build_lists(map(to_cached_object, copied(site.all("BackupBank"))), sites.clock.now().timestamp())
+    shown = [each for each in lists.rows["problems"] if each["reason"] == "MoveUnfinished"]
+    assert all("cinderbank move --from=b" in str(each) for each in shown)
+    assert bool(commands) == bool(shown) == any(site.operator._collect_gauges()["bank_move_unfinished"].values())
+    return commands
+
+
+def an_unfinished_move_is_a_problem_at_both_sites(sites):
+    a, b = sites.a, sites.b
+    sites.when(b.final_backups, _kill)
+    assert sites.command(f"{SHOP} --exclude-pvc new --set retryLimit=2") is None
+    sites.run(10)
+    [command] = _unfinished_moves(sites, a)
+    assert [command] == _unfinished_moves(sites, b) and {"--exclude-pvc=new", "--set=retryLimit=2"} <= {*command}
+
+    def continued():
+        sites.runs(" ".join([*command, "--yes"]), "Moved 1 PVC")
+        sites.run(10)
+        assert not _unfinished_moves(sites, a) and not _unfinished_moves(sites, b)
+
+    def killed_before_the_marks_are_removed():
+        sites.when(lambda: '"moved":{"' in _annotations(b)[0]["cinderbank.io/move"], _kill)
+        assert sites.command(" ".join([*command, "--yes"])) is None
+        sites.runs(" ".join([*command, "--yes"]), "already moved")
+        sites.run(10)
+        assert not _unfinished_moves(sites, a) and not _unfinished_moves(sites, b)
+
+    def reverted():
+        sites.when(a.restores, lambda: b.write("late", "shop"))
+        sites.runs(" ".join([*command, "--yes"]), "SourceChanged", code=1)
+        for site in (a, b):
+            is_marked = "cinderbank.io/unfinished-move" in site.get("BackupBank", "shop")["metadata"]["annotations"]
+            assert is_marked == b.is_suspended("shop")
+
+    def given_up():
+        sites.runs("resume -n shop --context b")
+        assert not _unfinished_moves(sites, b)
+
+    def forged():
+        mark = json.dumps({"sourceSite": "x", "targetSite": "y", "options": ["--from=b", "--yes"]})
+        patch = {"metadata": {"annotations": {"cinderbank.io/unfinished-move": mark}}}
+        a.kube.merge_patch(object_path("BackupBank", "shop", "cluster"), patch)
+        assert "--yes" not in sites.runs("get -A --problems --context a", "has not finished").text
+
+    for case in (continued, killed_before_the_marks_are_removed, reverted, given_up, forged):
+        in_fork(case)
+
+
+def a_move_without_marks_is_continued(sites):
+    """As 0.6.0 leaves one."""
+    sites.when(sites.a.restores, _kill)
+    assert sites.command(TEAM) is None
+    for site in (sites.a, sites.b):
+        patch = {"metadata": {"annotations": {"cinderbank.io/unfinished-move": None}}}
+        site.kube.merge_patch(object_path("BackupBank", "team", "cluster"), patch)
+    sites.runs(TEAM)
+    _has_moved(sites, "team")
+    assert len(sites.b.final_backups()) == len(sites.a.restores()) == 2
+
+
+def pvcs_keep_their_size_and_reclaim_policy(sites):
+    """`files` is replaced, and `new` is reserved."""
+    a, b = sites.a, sites.b
+    for name in ("files", "new"):
+        b.volume("shop", name).size_gib = 2
+        b.kube.merge_patch(pvc_path("shop", name), {"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
+        spec = {"capacity": {"storage": "2Gi"}, "persistentVolumeReclaimPolicy": "Retain"}
+        b.kube.merge_patch(persistent_volume_path(b.plane.volume_of(name, "shop")["metadata"]["name"]), {"spec": spec})
+    sites.run(5 * MINUTE)
+    sites.runs(SHOP)
+    a.add_pvc("shop", "new", gib=2)
+    _has_moved(sites, "shop")
+    for name in ("files", "new"):
+        assert a.kube.get(pvc_path("shop", name))["spec"]["resources"]["requests"]["storage"] == "2Gi", name
+        assert a.plane.volume_of(name, "shop")["spec"]["persistentVolumeReclaimPolicy"] == "Retain", name
+        assert a.volume("shop", name).size_gib == 2
 
 
 def a_lost_reservation_fails_the_move(sites):

@@ -48,6 +48,12 @@ def a_long_outage_ends_with_75_and_the_repeat_continues(site):
         in_fork(partial(check, *case))
 
 
+def an_outage_at_the_first_request_is_waited_out(site):
+    site.fail_over()
+    api_server_is_down(site, 30)
+    site.restore(*RUNBOOK, "--cluster-bank=cluster", says=["for the end of an outage", "The sync may begin"])
+
+
 def _down_at_random_requests(site, seeds, words, before=lambda: None):
     def count_requests():
         site.fail_over()

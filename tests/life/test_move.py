@@ -16,6 +16,8 @@ SLOW = [
     "*too_early*",
     "a_lost_reservation*",
     "unchecked*",
+    "*only_reserved*",
+    "*without_marks*",
     "a_plan_does_not_grant*",
     "*_until_a_grant",
 ]

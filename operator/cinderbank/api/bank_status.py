@@ -13,7 +13,8 @@ from cinderbank.errors import format_count
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
 SYNC_ANNOTATION = "cinderbank.io/sync-request"
-"""On a BackupBank: each new value makes the operator sync the catalog at once. A policy is reconciled at once."""
+"""On a BackupBank: each new value makes the operator sync the catalog at once. A policy, backup or restore is
+reconciled at once."""
 
 
 class CatalogStatus(ApiModel):

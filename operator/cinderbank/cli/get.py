@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from cinderbank.api.unfinished_move import describe_unfinished_move, is_move_unfinished
 from cinderbank.api.view import BackupBank, view_by_kind
 from cinderbank.cli.backends.select import CLOUD
 from cinderbank.cli.cluster import CREDENTIALS, cluster_of, print_labeled, suggest
@@ -175,6 +176,8 @@ def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, 
     print_labeled(verdict_lines(overview.verdicts), width=LABEL_WIDTH)
     banks = [BackupBank(raw) for raw in found if raw["kind"] == BACKUP_BANK]
     print_diverged(banks)
+    moves = [describe_unfinished_move(each) for each in banks if is_move_unfinished(each)]
+    print_labeled([("Unfinished:", text) for text in moves], width=LABEL_WIDTH)
     print_retained(overview.retained)
     warn_of_root_disks(found)
     _explain_banks(banks)

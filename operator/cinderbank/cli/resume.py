@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cinderbank.cli.cluster import cluster_of
@@ -9,7 +10,9 @@ from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import say
+from cinderbank.client.move.marks import unmark_site
 from cinderbank.client.suspension import namespaces_with_switch, resume_backups, wait_for_policies
+from cinderbank.errors import Forbidden
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,6 +40,8 @@ def resume(arguments: ResumeOptions) -> int:
     namespaces = namespaces_with_switch(cluster) if arguments.all_namespaces else [cluster]
     for each in namespaces:
         resume_backups(each)
+        with suppress(Forbidden):  # the mark then stays, and says how to remove it
+            unmark_site(each)
     for each in namespaces:
         wait_for_policies(each, suspended=False)
         say(

@@ -13,6 +13,7 @@ from functools import cache, partial
 from importlib.resources import files
 
 from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, MaintenanceStatus, summarize_divergence
+from cinderbank.api.unfinished_move import MOVE_UNFINISHED, describe_unfinished_move, is_move_unfinished
 from cinderbank.api.view import (
     AnyKind,
     BackupBank,
@@ -208,6 +209,8 @@ def _status_reasons(subject: ResourceView, now: datetime) -> Iterator[tuple[Stat
         yield StatusVerdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
     if isinstance(subject, BackupBank) and (message := why_bank_is_stale(subject, now)):
         yield StatusVerdict.PROBLEM, "NotSeen", message
+    if isinstance(subject, BackupBank) and is_move_unfinished(subject):
+        yield StatusVerdict.PROBLEM, MOVE_UNFINISHED, describe_unfinished_move(subject)
     for each in (ready, *(subject.status.conditions or ())):
         if type_ := each.type:
             reason = each.reason or "Unknown"

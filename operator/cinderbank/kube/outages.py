@@ -3,7 +3,7 @@
 who notices the outage                    what the command does
 the command, in a request of its own      `repeat` sends the request again
 the operator, in a dry run or a bank      the command asks again after each `pause`
-the operator, in a backup or a restore    the operator retries, and `ReportedOutages` limits the wait
+the operator, in a backup or a restore    the operator retries, and client/reported_outages.py limits the wait
 """
 
 from __future__ import annotations
@@ -13,9 +13,7 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from cinderbank.api.view import AnyKind
-from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.kube.objects import Raw
+from cinderbank.errors import CinderbankError
 
 T = TypeVar("T")
 
@@ -117,34 +115,3 @@ class Outages:
             if since is not None:
                 self.ended += 1
             return result
-
-
-class ReportedOutages:
-    """Since when each backup or restore has reported that an outage holds it up."""
-
-    def __init__(self, outages: Outages) -> None:
-        self._outages = outages
-        self._held: dict[str, tuple[float, Unavailable]] = {}
-
-    def note(self, raw: Raw) -> bool:
-        """Take the current state of an object. Return True if an outage holds it up, even if it is Stalled by now."""
-        found = AnyKind(raw)
-        uid = found.metadata.uid
-        ready = found.condition("Ready")
-        has_result = ready.status == "True" or bool((raw.get("status") or {}).get("outcome"))
-        if has_result or not self._outages.is_outage(ready.reason):
-            if self._held.pop(uid, None):
-                self._outages.ended += 1
-            return False
-        since = self._held[uid][0] if uid in self._held else time.monotonic()
-        self._held[uid] = since, Unavailable(ready.message, reason=ready.reason)
-        return True
-
-    def forget(self, raw: Raw) -> None:
-        self._held.pop(AnyKind(raw).metadata.uid, None)
-
-    def endure(self) -> None:
-        """Raise Unavailable if an object has been held up for too long."""
-        for since, error in self._held.values():
-            if not self._outages.endure(error.reason, error.message, since):
-                raise error

@@ -116,7 +116,7 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
     resource = view_by_kind(raw)
     generation, deleting = resource.metadata.generation, resource.is_deleting
     child = _to_child(resource) if isinstance(resource, RunView) else None
-    takes_sync_requests = isinstance(resource, BackupBank | VolumeBackupPolicy | VolumeRestore)
+    takes_sync_requests = isinstance(resource, BackupBank | VolumeBackupPolicy | VolumeBackup | VolumeRestore)
     return ResourceSummary(
         generation=generation,
         deleting=deleting,

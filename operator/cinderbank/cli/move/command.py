@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 
 from cinderbank.cli.backends.in_cluster import FIRST_STATUS_TIMEOUT_SECONDS, IDLE_TIMEOUT_SECONDS
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
@@ -23,6 +24,7 @@ from cinderbank.cli.restore.shared_options import MAPPING_OPTIONS
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.granting import grant_target
+from cinderbank.client.move.marks import unmark
 from cinderbank.client.move.plan import MovePlan, plan_move
 from cinderbank.client.move.procedure import SOURCE_CHANGED, NamespaceMove, Steps, advance
 from cinderbank.client.move.projects import Projects
@@ -120,7 +122,7 @@ def _read_request(arguments: MoveOptions) -> MoveRequest:
     for field, _ in arguments.set:
         if field.removeprefix("spec.").partition(".")[0] not in _SETTABLE_FIELDS:
             raise InvalidSpec(f"--set {field}: a move can set only {', '.join(_SETTABLE_FIELDS)}")
-    return request_of(MoveRequest, arguments)
+    return replace(request_of(MoveRequest, arguments), given_options=arguments.given_options)
 
 
 def _connect(arguments: MoveOptions, context: str) -> Cluster:
@@ -164,6 +166,8 @@ def _refuse(plan: MovePlan, arguments: MoveOptions) -> int:
 
 
 def _carry_out(plan: MovePlan, arguments: MoveOptions) -> int:
+    for each in plan.completed:
+        unmark(each)  # the earlier command may have been killed just before that step
     watches = _watch_sites(plan)
     moves = [NamespaceMove(each, *watches) for each in plan.namespaces]
     if moves:
@@ -211,6 +215,8 @@ def _follow(
                 changed_at = time.monotonic()
             if not steps:
                 return OK
+            for watch in watches:
+                watch.reported_outages.endure()
             is_seen = all(raw.get("status", {}).get("observedGeneration") for raw in objects)
             idle_until = changed_at + (IDLE_TIMEOUT_SECONDS if is_seen else FIRST_STATUS_TIMEOUT_SECONDS)
             if _has_waited_enough(moves, deadline if timeout_seconds else None, idle_until):

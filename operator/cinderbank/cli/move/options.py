@@ -20,3 +20,20 @@ class MoveOptions(FollowOptions, BankNameOptions, MappingOptions):
     standby: str | None
     no_delta: bool
     set: Pairs
+
+    @property
+    def given_options(self) -> list[str]:
+        """The options that decide what is moved, and how."""
+        words = [f"--exclude-namespace={each}" for each in self.exclude_namespace]
+        words += [f"--exclude-pvc={each}" for each in self.exclude_pvc]
+        words += [f"--force-pvc={each}" for each in self.force_pvc]
+        pairs = {"map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone, "set": self.set}
+        for option, given in pairs.items():
+            words += [f"--{option}={name}={value}" for name, value in given]
+        if self.standby:
+            words.append(f"--standby={self.standby}")
+        if self.bank:
+            words.append(f"--bank={self.bank}")
+        if self.no_delta:
+            words.append("--no-delta")
+        return words

@@ -41,7 +41,6 @@ def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments:
             subjects.setdefault(_with_context(text, each.target, arguments), []).append(label)
     advice = "If the source has deleted it, delete it at the target first, or its outdated data gets new backups"
     subjects[f"exists only at the target, and stays unchanged. {advice}"] = plan.only_at_target
-    subjects["its volume is only reserved at the source, and does not move"] = plan.only_reserved
     warnings = [f"{', '.join(labels)}: {text}" for text, labels in subjects.items() if labels]
     new = [each.namespace for each in plan.namespaces if not each.target.bank.exists]
     if arguments.dry_run and arguments.output == "json":
@@ -129,8 +128,6 @@ def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: Mov
         _print_failure(each, arguments)
     for each in unfinished:
         say(f"The move of namespace {each.plan.namespace} is unfinished. {_how_to_go_on(each.plan.source)}")
-    if plan.only_reserved:
-        say(f"These volumes have no PVC at the source yet, and were NOT moved: {', '.join(plan.only_reserved)}.")
     if plan.left_out:
         say(f"These PVCs were left out, and their data was NOT moved: {', '.join(plan.left_out)}.")
 
@@ -201,7 +198,7 @@ def _print_failure(move: NamespaceMove, arguments: MoveOptions) -> None:
 def _how_to_go_on(source: Side) -> str:
     return (
         "Do not start its applications; run the same command to continue. To stay at the source instead, cancel the"
-        f" restores at the target, and run {_command(source, 'cinderbank', 'resume')}."
+        f" restores at the target, and run {_command(source, 'cinderbank', 'resume')} (docs/reference/move.md)."
     )
 
 

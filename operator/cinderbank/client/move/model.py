@@ -30,6 +30,8 @@ class PvcMove:
     old_volume: str
     """The target's PersistentVolume that the plan has checked, and that alone may be replaced. Empty if there is none."""
     uses_delta: bool
+    reservation: str = ""
+    """The VolumeRestore that has reserved `volume` at the source, if it has not ended yet."""
 
 
 @dataclass

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from cinderbank.bank.store.interface import map_parallel
-from cinderbank.client.advice import ObjectProblem, explain_reason, is_reserved
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.move.plan_namespace import plan_namespace
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest, names_pvc
+from cinderbank.client.move.reservations import is_pending
 from cinderbank.client.move.sides import is_temporary_pvc
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
@@ -28,13 +29,16 @@ class MovePlan:
     """A move starts only if its plan has no problem, because the applications of several namespaces may be one system."""
 
     namespaces: list[NamespacePlan] = field(default_factory=list)
-    already_moved: list[str] = field(default_factory=list)
+    completed: list[NamespacePlan] = field(default_factory=list)
+    """The namespaces that an earlier command has moved."""
     left_out: list[str] = field(default_factory=list)
     """NAMESPACE/NAME of the PVCs that the user has excluded."""
     only_at_target: list[str] = field(default_factory=list)
-    only_reserved: list[str] = field(default_factory=list)
-    """The PVCs that do not exist at the source, although a volume waits for them there."""
     problems: dict[str, ObjectProblem] = field(default_factory=dict)
+
+    @property
+    def already_moved(self) -> list[str]:
+        return [each.namespace for each in self.completed]
 
 
 def plan_move(source: Cluster, target: Cluster, request: MoveRequest, projects: Projects) -> MovePlan:
@@ -67,19 +71,14 @@ def plan_move(source: Cluster, target: Cluster, request: MoveRequest, projects: 
         if isinstance(result, CinderbankError):
             plan.problems[f"namespace {namespace}"] = problem_of(result)
         elif result.has_moved:
-            plan.already_moved.append(namespace)
+            plan.completed.append(result)
         else:
             plan.namespaces.append(result)
             plan.problems |= result.problems
     plan.problems |= _quota_problems(plan.namespaces)
-
-    def lacking(pvcs: Iterable[tuple[str, str]]) -> list[str]:
-        skipped = {*request.exclude_namespace, *plan.already_moved}
-        return sorted(f"{it}/{name}" for it, name in pvcs if it not in skipped and name not in at_source.get(it, ()))
-
-    reservations = map(PvcRestore, filter(is_reserved, source.all(VOLUME_RESTORE, everywhere=request.all_namespaces)))
-    plan.only_reserved = lacking((each.view.metadata.namespace, each.claim) for each in reservations)
-    plan.only_at_target = lacking(_list_pvcs(target, request))
+    skipped = {*request.exclude_namespace, *plan.already_moved}
+    at_target = sorted(each for each in _list_pvcs(target, request) if each[0] not in skipped)
+    plan.only_at_target = [f"{it}/{name}" for it, name in at_target if name not in at_source.get(it, ())]
     return plan
 
 
@@ -90,10 +89,15 @@ def _list_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, st
             yield pvc["metadata"]["namespace"], pvc["metadata"]["name"]
 
 
+def _list_reserved_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, str]]:
+    restores = map(PvcRestore, cluster.all(VOLUME_RESTORE, everywhere=request.all_namespaces))
+    return ((each.view.metadata.namespace, each.claim) for each in restores if is_pending(each))
+
+
 def _find_pvcs(source: Cluster, request: MoveRequest) -> dict[str, list[str]]:
     found: dict[str, list[str]] = defaultdict(list)
     unmatched = list(request.exclude_pvc)
-    for namespace, name in _list_pvcs(source, request):
+    for namespace, name in sorted({*_list_reserved_pvcs(source, request), *_list_pvcs(source, request)}):
         found[namespace].append(name)
         unmatched = [each for each in unmatched if not names_pvc([each], namespace, name)]
     if not found:

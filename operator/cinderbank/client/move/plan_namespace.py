@@ -5,24 +5,28 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cinderbank.api.view import AnyKind
+from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move import backups, sides, workloads
 from cinderbank.client.move.direction import why_not_replaceable
 from cinderbank.client.move.earlier_moves import find_earlier_work, is_settled
 from cinderbank.client.move.granting import check_grant
+from cinderbank.client.move.marks import mark_unfinished
 from cinderbank.client.move.model import NamespacePlan, PvcMove
 from cinderbank.client.move.preview import add_preview
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.record import is_untouched, write_record
 from cinderbank.client.move.request import MoveRequest, names_pvc
+from cinderbank.client.move.reservations import is_pending
 from cinderbank.client.move.restores import is_ready_for_pods, restored_volume_id
 from cinderbank.client.move.sides import Side
 from cinderbank.client.pvc.rollback_target import require_one_set
+from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.suspension import resume_backups, suspend_backups
 from cinderbank.errors import SourceGone, format_names
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.kube.paths import kind_path
+from cinderbank.kube.paths import kind_path, pvc_path
 from cinderbank.runs.quota import QuotaNeed, find_shortage
 from cinderbank.time_format import format_time
 
@@ -38,8 +42,8 @@ def plan_namespace(source: Cluster, target: Cluster, request: MoveRequest, proje
     gaps = sides.sync_catalog(source, bank)
     plan = NamespacePlan(
         request,
-        sides.read_side(source, source_choice, projects),
-        sides.read_side(target, target_choice, projects),
+        sides.read_side(source, source_choice, projects, is_source=True),
+        sides.read_side(target, target_choice, projects, is_source=False),
         warnings=[(f"namespace {source.namespace}", each) for each in gaps],
     )
     _fill(plan)
@@ -47,7 +51,7 @@ def plan_namespace(source: Cluster, target: Cluster, request: MoveRequest, proje
 
 
 def _fill(plan: NamespacePlan) -> None:
-    for name in filter(plan.selects, sorted(plan.source.pvcs)):
+    for name in filter(plan.selects, sorted({*plan.source.pvcs, *plan.source.only_reserved})):
         _add_pvc(plan, name)
     if is_settled(plan, plan.record):
         return
@@ -76,17 +80,25 @@ def _refuse_until_stopped(plan: NamespacePlan, label: str, message: str) -> None
 
 def _add_pvc(plan: NamespacePlan, name: str) -> None:
     label = plan.label(name)
-    owner = workloads.controller_of(plan.source.pvcs[name])
+    owner = workloads.controller_of(plan.source.pvcs.get(name, {}))
     volume = plan.source.volume(name)
+    running = plan.source.history.at_work(name)
     if owner and owner["kind"] == "Pod":
         _refuse_until_stopped(plan, label, f"it is deleted with pod/{owner['name']}, which must be gone for the move")
-    elif running := plan.source.history.at_work(name):
+    elif running and not _has_reserved_its_volume(plan, running):
         plan.refuse(label, "ClaimTaken", f"{running.title} restores into it at the source")
     elif volume is None or AnyKind(plan.source.pvcs[name]).is_deleting:
         plan.refuse(label, _NOT_MOVABLE, f"{_why_not_movable(plan, name)}. --exclude-pvc {label} leaves it out")
     else:
         old_volume = _old_volume(plan, name)
-        plan.pvcs[name] = PvcMove(volume, old_volume, _can_clone(plan, volume, old_volume))
+        reservation = running.name if running else ""
+        plan.pvcs[name] = PvcMove(volume, old_volume, _can_clone(plan, volume, old_volume), reservation)
+
+
+def _has_reserved_its_volume(plan: NamespacePlan, restore: PvcRestore) -> bool:
+    """Return True if the restore only has to see its PVC bound, which exists or is created by the move."""
+    volume_name = plan.source.volume_name(restore.claim)
+    return is_pending(restore) and bool(volume_name) and volume_name == plan.source.history.new_volume(restore)
 
 
 def _why_not_movable(plan: NamespacePlan, name: str) -> str:
@@ -211,6 +223,9 @@ def _check_permissions(plan: NamespacePlan) -> None:
     write_record(source, plan.record.with_attempt(plan.new_attempt("plan", volumes)), dry_run=True)
     for body in [*plan.final_backups("plan").values()][:1]:
         source.api.create(f"{kind_path(VOLUME_BACKUP, plan.namespace)}?dryRun=All", body)
+    for name in plan.pvcs.keys() & plan.source.only_reserved.keys():
+        source.api.create(f"{pvc_path(plan.namespace)}?dryRun=All", plan.source.pvcs[name])
+    mark_unfinished(plan, dry_run=True)
     target = plan.target.cluster
     with suppress(SourceGone):  # Kubernetes checks the permission before it looks for a new namespace
         resume_backups(target, dry_run=True)
@@ -233,6 +248,19 @@ def _check_snapshot_quota(plan: NamespacePlan) -> None:
             )
 
 
+def _deleted_pvcs(plan: NamespacePlan) -> list[str]:
+    """Return the PVCs that have gone within the last run, as when a StatefulSet has deleted them on its scale-down."""
+    listed = [each for each in plan.source.backups[plan.source.bank.name] if each.site == plan.source.site]
+    last_at = max((each.at for each in listed), default=None)
+    deleted = set()
+    for backup in listed:
+        if last_at and backup.claim and last_at - backup.at <= MAX_ORIGINAL_LAG:
+            namespace, name = backup.claim
+            if namespace == plan.namespace and name not in plan.source.pvcs:
+                deleted.add(name)
+    return sorted(deleted)
+
+
 def _warn_about_the_rest(plan: NamespacePlan) -> None:
     unselected = []
     for name, move in plan.pvcs.items():
@@ -243,6 +271,12 @@ def _warn_about_the_rest(plan: NamespacePlan) -> None:
     staying = [name for name in plan.source.pvcs if not plan.selects(name) and plan.source.volume(name)]
     outdated = [name for name in staying if plan.target.volume(name)]
     findings = {
+        "its volume is only reserved at the source, so the move creates the PVC there for its final backup": [
+            name for name in plan.pvcs if name in plan.source.only_reserved
+        ],
+        "the last backups of the source have this PVC, but it was deleted since, and does not move": _deleted_pvcs(
+            plan
+        ),
         "no active policy at the target will select it": unselected,
         "it is left out, and gets no more scheduled backups at the source": staying,
         "the target keeps its own data in it, and its policies will back that up": outdated,

@@ -2,11 +2,12 @@
 
 | step | at | after a failure |
 |---|---|---|
-| wait until the volumes are detached, and record the attempt | source | |
+| create the PVCs of reserved volumes, and wait until all volumes are detached | source | |
+| mark the move as unfinished, and record the attempt | both | |
 | suspend the scheduled backups, and make the final run | source | the source is resumed |
 | restore exactly those backups | target | the same, with the restores canceled, unless a PVC has changed |
 | resume the scheduled backups, and start a run | target | the source stays suspended |
-| record the volumes as moved | source | |
+| record the volumes as moved, and remove the marks | both | |
 
 An outage is no failure. Each request waits for its end (kube/outages.py), and one that lasts too long only interrupts.
 """
@@ -16,6 +17,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
@@ -27,6 +29,7 @@ from cinderbank.client.cluster import title
 from cinderbank.client.creation import create_once
 from cinderbank.client.dry_runs import check_with_operator
 from cinderbank.client.move import backups
+from cinderbank.client.move.marks import mark_unfinished, unmark
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.move.plan_namespace import PVC_IN_USE, TARGET_MAY_BE_NEWER
 from cinderbank.client.move.record import Attempt, MovedVolume, is_detached, is_untouched, read_record, write_record
@@ -53,13 +56,16 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.kube.outages import ReportedOutages, is_outage_reason
+from cinderbank.kube.outages import is_outage_reason
+from cinderbank.kube.paths import pvc_path
 from cinderbank.mappings import value_at
 from cinderbank.runs.state import required
 
 SOURCE_CHANGED = "SourceChanged"
 MAX_DETACH_SECONDS = 600
 """Kubernetes detaches the volumes of a dead node after six minutes."""
+MAX_BINDING_SECONDS = 600
+"""An operator that may not watch PVCs looks at a reservation every five minutes."""
 MAX_STALLED_SECONDS = 120
 MAX_CANCEL_SECONDS = 600
 
@@ -86,10 +92,10 @@ class NamespaceMove:
         self._at_source = at_source
         self._at_target = at_target
         self._outages = self._source.outages
-        self._reported_outages = ReportedOutages(self._outages)
         self._outages_checked = self._outages.ended
         self._attempt = plan.interrupted
         self._may_have_restores = plan.interrupted is not None
+        self._may_have_marks = plan.interrupted is not None
         self._stalled_since: dict[str, float] = {}
 
     @property
@@ -132,14 +138,38 @@ class NamespaceMove:
         if attempt is None or not self.plan.reuses_run:
             # The restores of an earlier attempt have outdated data now, and must not reach a PVC.
             yield from self._cancel_restores(keep=())
+            yield from self._bind_reserved_volumes()
             volumes = yield from self._wait_until_detached()
+            self._mark()
             attempt = self.plan.new_attempt(secrets.token_hex(8), volumes)
             write_record(self._source, self.plan.record.with_attempt(attempt))
             self._attempt = attempt
+        else:
+            self._mark()  # the options may be new, and earlier releases set no marks
         suspend_backups(self._source, self.plan.source.site)
         yield  # the operator confirms all namespaces at once
         wait_for_policies(self._source, suspended=True)
         return attempt
+
+    def _mark(self) -> None:
+        self._may_have_marks = True  # before the requests, of which one may succeed
+        mark_unfinished(self.plan)
+
+    def _bind_reserved_volumes(self) -> Steps[None]:
+        for name in sorted(self.plan.pvcs.keys() & self.plan.source.only_reserved.keys()):
+            with suppress(Conflict):  # `_verify_source` finds out if that PVC has another volume
+                self._source.api.create(pvc_path(self.plan.namespace), self.plan.source.pvcs[name])
+        deadline = time.monotonic() + MAX_BINDING_SECONDS
+        waiting = {each.reservation for each in self.plan.pvcs.values() if each.reservation}
+        while waiting:
+            if self._outages.is_past(deadline):
+                message = (
+                    f"these restores at the source have not seen their PVCs bound: {format_names(sorted(waiting))}"
+                )
+                raise ResourceFailed(message, reason="ClaimTaken")
+            yield from self._pause()
+            restores, _ = self._at_source.restores_and_pvcs(self.plan.namespace)
+            waiting &= {each.name for each in map(PvcRestore, restores) if not each.has_ended}
 
     def _wait_until_detached(self) -> Steps[dict[str, VolumeFacts]]:
         """A node unmounts a volume only after its Pod is gone, and may write to it until then."""
@@ -163,7 +193,7 @@ class NamespaceMove:
             self.backups = backups.run_among(self._at_source.backups_of_moves(self.plan.namespace), attempt.run)
             if missing := self.plan.pvcs.keys() - self.backups.keys():
                 raise SourceGone(f"the final VolumeBackup of {format_names(sorted(missing))} was deleted")
-            self._note_stalled(self.backups.values())
+            self._note_stalled(self.backups.values(), self._at_source)
             for raw in self.backups.values():
                 if backups.is_unusable(raw) or self._is_stuck(raw):
                     raise _failure_of(raw, self.plan.source.site)
@@ -204,7 +234,7 @@ class NamespaceMove:
             yield from self._pause_and_verify()
             state = self._watch_target()
             self.restores = self._current_restores(state)
-            self._note_stalled(each.raw for each in self.restores.values())
+            self._note_stalled([each.raw for each in self.restores.values()], self._at_target)
             self._require_no_failed_restore()
             if all(has_succeeded(each.raw) for each in self.restores.values()):
                 self._require_restored_volumes(state)
@@ -259,17 +289,16 @@ class NamespaceMove:
         """A PVC that is waiting for a volume could still get an empty one, and belongs in the first run."""
         return any(pvc in state.volumes and not each.is_completed for pvc, each in self.restores.items())
 
-    def _note_stalled(self, objects: Iterable[Raw]) -> None:
+    def _note_stalled(self, objects: Iterable[Raw], site: SiteWatch) -> None:
         """Record since when this command has seen each object Stalled. The cause may have ended while none ran.
-        Raises Unavailable if an outage has held one up for too long."""
+        One that only waits out an outage does not count."""
         for raw in objects:
             found = AnyKind(raw)
-            only_waits = self._reported_outages.note(raw) or found.condition("Stalled").reason == "WaitingForSet"
+            only_waits = site.reported_outages.note(raw) or found.condition("Stalled").reason == "WaitingForSet"
             if is_stalled(raw) and not has_succeeded(raw) and not only_waits:
                 self._stalled_since.setdefault(found.metadata.uid, time.monotonic())
             else:
                 self._stalled_since.pop(found.metadata.uid, None)
-        self._reported_outages.endure()
 
     def _is_stuck(self, raw: Raw) -> bool:
         since = self._stalled_since.get(AnyKind(raw).metadata.uid)
@@ -286,6 +315,7 @@ class NamespaceMove:
             snapshot_at = required(self.restores[pvc].view.status.resolved).snapshot_at
             moved[volume.id] = MovedVolume(updated_at=attempt.volumes[volume.id], snapshot_at=snapshot_at)
         write_record(self._source, self.plan.record.model_copy(update={"attempt": None, "moved": moved}))
+        unmark(self.plan)
         self.is_completed = True
 
     # What must hold until the end.
@@ -346,8 +376,14 @@ class NamespaceMove:
     def give_up(self, problem: ObjectProblem) -> Steps[None]:
         """Record the failure, and make the source the live site again unless a PVC of the target has changed."""
         self.problem = problem
+        for raw in self.backups.values():
+            self._at_source.reported_outages.forget(raw)
+        for each in self.restores.values():
+            self._at_target.reported_outages.forget(each.raw)
         try:
             self.is_reverted = yield from self._revert(problem.reason)
+            if self.is_reverted and self._may_have_marks:
+                unmark(self.plan)  # last, so that an outage of the target does not keep the source suspended
         except CinderbankError as error:
             self.problem = explain_reason(
                 problem.reason, f"{problem.message}. Then the clean-up failed: {error.message}"

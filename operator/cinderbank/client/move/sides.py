@@ -9,6 +9,7 @@ from cinderbank import lineage
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBackupPolicy, parse_time_or_none
 from cinderbank.bank.catalog.backup import Backup
+from cinderbank.client.advice import is_reserved
 from cinderbank.client.catalog.from_cluster import catalog_warnings, list_in_cluster
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster
@@ -16,9 +17,10 @@ from cinderbank.client.grants import needs_grant
 from cinderbank.client.move.direction import Ancestry
 from cinderbank.client.move.projects import Project, Projects
 from cinderbank.client.move.record import MoveRecord, read_record
+from cinderbank.client.move.reservations import pending_reservations, pvc_for
 from cinderbank.client.policy.specs import policy_body
 from cinderbank.client.pvc.all_namespaces import check_namespace, create_namespace
-from cinderbank.client.pvc.rollbacks import RestoreHistory
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.suspension import site_to_suspend, suspended_site
 from cinderbank.errors import InvalidSpec, Unavailable, format_names
 from cinderbank.facts import VolumeFacts
@@ -51,6 +53,9 @@ class Side:
     project: Project
     history: RestoreHistory
     pvcs: Mapping[str, Raw]
+    """At the source, also those that the move creates for reserved volumes."""
+    only_reserved: Mapping[str, PvcRestore]
+    """At the source, the reservations whose PVCs do not exist, by PVC."""
     persistent_volumes: Mapping[str, Raw]
     """Those of the PVCs, those that running rollbacks replace, and all that restores have created."""
     backups: Mapping[str, Sequence[Backup]]
@@ -76,10 +81,13 @@ class Side:
         return self.project.volumes.get(self.cinder_id(self.volume_name(pvc)))
 
 
-def read_side(cluster: Cluster, bank: BankChoice, projects: Projects) -> Side:
+def read_side(cluster: Cluster, bank: BankChoice, projects: Projects, *, is_source: bool) -> Side:
     # Read in this order, so that a restore that ends in between is seen as running, or its PVC as bound.
     history = RestoreHistory(cluster.all(VOLUME_RESTORE))
     pvcs = list_pvcs(cluster)
+    pending = pending_reservations(history) if is_source else {}
+    only_reserved = {name: each for name, each in pending.items() if name not in pvcs}
+    pvcs |= {name: pvc_for(each) for name, each in only_reserved.items() if is_reserved(each.raw)}
     volume_names = {value_at(each, "spec.volumeName") for each in pvcs.values()}
     volume_names |= {each.target.old_volume for each in history.by_name.values() if not each.has_ended}
     project = projects.open(cluster, bank.credentials)
@@ -95,6 +103,7 @@ def read_side(cluster: Cluster, bank: BankChoice, projects: Projects) -> Side:
         project=project,
         history=history,
         pvcs=pvcs,
+        only_reserved=only_reserved,
         persistent_volumes={it: cluster.api.get(persistent_volume_path(it)) or {} for it in volume_names if it},
         backups=backups,
         policies=[*map(VolumeBackupPolicy, _policies(cluster, bank))],

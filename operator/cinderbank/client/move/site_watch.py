@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.projects import Project
+from cinderbank.client.reported_outages import ReportedOutages
 from cinderbank.errors import SourceGone
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -20,6 +21,7 @@ class SiteWatch:
     so a move reads it only after it has yielded. Every method may raise CinderbankError."""
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
+        self.reported_outages = ReportedOutages(cluster)
         self._api = cluster.api
         self._namespace = None if everywhere else cluster.namespace
         self._lists: dict[str, dict[str, list[Raw]]] = {}

@@ -9,10 +9,10 @@ from collections.abc import Callable, Collection
 
 from cinderbank.client.advice import has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, has_ended
+from cinderbank.client.reported_outages import ReportedOutages
 from cinderbank.errors import SourceGone
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.kube.outages import ReportedOutages
 
 _FRONT_NAMESPACES = 9
 """The operator serves restores roughly in the order of their creation, so the oldest unsettled ones change most."""
@@ -28,7 +28,7 @@ class RecoveryRestores:
         self.by_label: dict[str, Raw] = {}
         self.unsettled: set[str] = set()
         self.changed_at = time.monotonic()
-        self.outages = ReportedOutages(api.outages)
+        self.outages = ReportedOutages(Cluster(api, ""))
         self._api = api
         self._on_read = on_read
         self._labels: dict[str, set[str]] = {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
+from cinderbank.api.unfinished_move import is_move_unfinished
 from cinderbank.api.view import BackupBank, ClusterBackupBank
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Key, Name, Raw
 from cinderbank.metrics import Gauges
@@ -17,6 +18,7 @@ class _Bank:
     is_child: bool
     """True if the ClusterBackupBank of the same name maintains it."""
     diverged_pvcs: int
+    is_move_unfinished: bool
 
 
 class BankGauges:
@@ -50,6 +52,7 @@ class BankGauges:
             "bank_size_bytes": {name: bank.current_bytes for name, bank in banks.items()},
             "bank_size_timestamp_seconds": {name: bank.measured_at for name, bank in banks.items()},
             "bank_diverged_pvcs": {name: bank.diverged_pvcs for name, bank in banks.items()},
+            "bank_move_unfinished": {name: bank.is_move_unfinished for name, bank in banks.items()},
             "bank_team_owned": {name: is_team_owned(name, children) for name in banks},
             "policy_team_owned": {name: is_team_owned(name, default_policies) for name in policies},
         }
@@ -62,5 +65,5 @@ def _read_bank(bank: BackupBank) -> _Bank:
     is_child = bank.spec.cluster_bank == bank.metadata.name and not bank.is_deleting
     diverged_pvcs = bank.status.divergence.count if bank.status.divergence else 0
     if size is None:
-        return _Bank(None, None, is_child, diverged_pvcs)
-    return _Bank(size.current_bytes, size.measured_time.timestamp(), is_child, diverged_pvcs)
+        return _Bank(None, None, is_child, diverged_pvcs, is_move_unfinished(bank))
+    return _Bank(size.current_bytes, size.measured_time.timestamp(), is_child, diverged_pvcs, is_move_unfinished(bank))
