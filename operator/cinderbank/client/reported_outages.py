@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import math
+import secrets
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 
+from cinderbank.api.bank_status import SYNC_ANNOTATION
 from cinderbank.api.view import AnyKind
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.stalled_restores import request_reconciliation
-from cinderbank.errors import Unavailable
+from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw
 from cinderbank.mappings import value_at
 
@@ -66,4 +68,6 @@ class ReportedOutages:
         if now - self._asked_at >= _BETWEEN_REQUESTS_SECONDS:
             oldest.asked_at = now
             self._asked_at = now
-            request_reconciliation(self._cluster, [oldest.raw])
+            patch = {"metadata": {"annotations": {SYNC_ANNOTATION: secrets.token_hex(8)}}}
+            with suppress(Forbidden, SourceGone):  # the operator then only retries later
+                self._cluster.api.merge_patch(self._cluster.path(oldest.raw), patch)

@@ -30,7 +30,6 @@ from cinderbank.client.move.procedure import SOURCE_CHANGED, NamespaceMove, Step
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest
 from cinderbank.client.move.site_watch import SiteWatch
-from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces, problem_of
 from cinderbank.errors import CinderbankError, InvalidSpec, format_count
 from cinderbank.kube.client import connect_as_user
@@ -198,14 +197,12 @@ def _follow(
     changed_at = time.monotonic()
     deadline = changed_at + (timeout_seconds or 0)
     shown: list[Raw] = []
-    timer = PollTimer()
     try:
         while True:
-            if timer.is_due():
+            if all(each.is_due() for each in watches):
                 for watch in watches:
                     watch.begin_round()
-                with timer.polling():
-                    steps = advance(steps)
+                steps = advance(steps)
             objects: list[Raw] = []
             for each in moves:
                 objects += each.objects

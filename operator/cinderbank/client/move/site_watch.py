@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.projects import Project
+from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.reported_outages import ReportedOutages
 from cinderbank.errors import SourceGone
 from cinderbank.facts import VolumeFacts
@@ -25,7 +26,12 @@ class SiteWatch:
         self._api = cluster.api
         self._namespace = None if everywhere else cluster.namespace
         self._lists: dict[str, dict[str, list[Raw]]] = {}
+        self._timers: dict[str, PollTimer] = defaultdict(PollTimer)
         self._volumes: dict[str, dict[str, VolumeFacts]] = {}
+
+    def is_due(self) -> bool:
+        """Return False while the lists of the last round were too expensive to repeat them yet."""
+        return all(each.is_due() for each in self._timers.values())
 
     def begin_round(self) -> None:
         self._lists.clear()
@@ -53,13 +59,15 @@ class SiteWatch:
     def _list(self, path: str, selector: str = "") -> dict[str, list[Raw]]:
         if path not in self._lists:
             by_namespace = defaultdict(list)
-            for raw in self._read(path, selector):
+            with self._timers[path].polling():
+                listed = self._read(path, selector)
+            for raw in listed:
                 raw["metadata"].pop("managedFields", None)
                 by_namespace[raw["metadata"]["namespace"]].append(raw)
             self._lists[path] = by_namespace
         return self._lists[path]
 
-    def _read(self, path: str, selector: str) -> Iterator[Raw]:
+    def _read(self, path: str, selector: str) -> list[Raw]:
         with suppress(SourceGone):  # the list expires if an outage comes between two of its pages
-            return iter([*self._api.list_all(path, selector)])
-        return self._api.list_all(path, selector)
+            return [*self._api.list_all(path, selector)]
+        return [*self._api.list_all(path, selector)]
