@@ -26,6 +26,8 @@ CREATED_EMPTY = "cinderbank.io/created-empty"
 RESTORE_METADATA_KEYS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
 RESTORED_BACKUP_ID = "cinderbank.io/restored-backup-id"
 """Metadata of a volume without a PVC: the backup that it gets in full. It is set before the data is written."""
+UNWRITTEN_AT = "cinderbank.io/unwritten-at"
+"""Metadata of such a volume: Cinder's `updated_at` at the end of its restore; see restore/unwritten.py."""
 RESTORED_BACKUP = "cinderbank.io/restored-backup"
 """Annotation of a PersistentVolume: site, ID and snapshot time of its backup, separated by spaces."""
 

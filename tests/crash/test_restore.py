@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, ChunkPresence, FreeQuota
-from cinderbank.lineage import RESTORED_BACKUP_ID, restored_volume_metadata
+from cinderbank.lineage import RESTORED_BACKUP_ID, UNWRITTEN_AT, restored_volume_metadata
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import PARENT_TAG, RESTORE_TAG
@@ -39,7 +39,8 @@ def assert_restored(simulation: RestoreSimulation) -> None:
     assert (volume.id, volume.content, volume.status) == (memory.created_volume_id, "data", "available")
     assert (volume.name, volume.volume_type, volume.bootable) == ("db", "ssd", False)
     whole_copy_mark = {} if simulation.stored.record.request.salvage else {RESTORED_BACKUP_ID: memory.backup_id}
-    assert volume.metadata == {
+    # A restore whose request for the proof fails goes on without it.
+    assert {key: value for key, value in volume.metadata.items() if key != UNWRITTEN_AT} == {
         "app": "shop",
         RESTORE_TAG: "uid-1",
         **whole_copy_mark,

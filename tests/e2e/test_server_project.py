@@ -14,7 +14,7 @@ from tests.e2e.test_root_disk import unique_name
 from tests.rig.openstack import hypervisor, nova
 from tests.rig.up import up
 from tests.stage import releases
-from tests.stage.cloud import Content
+from tests.stage.cloud import Content, until
 from tests.stage.guest import Guest, from_volume, inventory, nothing_left
 from tests.stage.networks import Networks
 from tests.stage.required import required_rig
@@ -48,6 +48,8 @@ class Original:
     tenant: Tenant
     hashes: dict[str, list[str]]
     """Of the disks of each server in their order, and of each detached volume."""
+    addresses: dict[str, list[str]]
+    """Of the ports of each server in their order."""
 
 
 @contextmanager
@@ -147,6 +149,17 @@ def wiring(guest):
     return found
 
 
+def addresses_of(ports):
+    found = []
+    for port in ports:
+        found += [each["ip_address"] for each in port.fixed_ips]
+    return found
+
+
+def project_addresses(tenant):
+    return {name: addresses_of(Guest(tenant.site, name).ports()) for name in server_names(tenant)}
+
+
 def resources(tenant):
     servers = {each.id for each in tenant.connection.compute.servers(details=False)}
     ports = {each.id for each in tenant.connection.network.ports()}
@@ -167,7 +180,7 @@ def original(rig, tmp_path_factory):
         create_project(tenant, ids)
         with nothing_left(tenant.site):
             tenant.run(BACKUP)
-        yield Original(tenant, project_hashes(tenant))
+        yield Original(tenant, project_hashes(tenant), project_addresses(tenant))
 
 
 @pytest.fixture
@@ -190,11 +203,20 @@ def test_each_disk_has_one_backup_and_the_check_knows_its_age(original):
 def test_a_killed_restore_is_repeated_and_leaves_exactly_the_project(original, at_b):
     before = resources(at_b)
     neutron = at_b.connection.network
-    # Only the gateway needs ports before its server exists, and the ports that Nova creates have no description.
+    # The first address is claimed when the volumes are restored, and before any server exists.
     at_b.kill_when(RESTORE, lambda: any(each.description for each in neutron.ports()))
     print(f"killed with the servers {server_names(at_b)} and ports of {[each.device_id for each in neutron.ports()]}")
-    at_b.run(RESTORE)
+    said = at_b.run(RESTORE, code=1)
 
+    assert "SHUTOFF" in said and "--start-stopped" in said
+    assert project_addresses(at_b) == {name: own for name, own in original.addresses.items() if name != "stopped"}
+    assert addresses_of(each for each in neutron.ports() if not each.device_id) == original.addresses["stopped"]
+    without_stopped = resources(at_b)
+    at_b.run(f"{RESTORE} --skip-stopped")
+    assert resources(at_b) == without_stopped
+
+    at_b.run(f"{RESTORE} --start-stopped")
+    assert project_addresses(at_b) == original.addresses
     assert server_names(at_b) == sorted(PORTS_AT_B)
     for name, ports in PORTS_AT_B.items():
         guest = Guest(at_b.site, name)
@@ -209,6 +231,18 @@ def test_a_killed_restore_is_repeated_and_leaves_exactly_the_project(original, a
 
     at_b.run(RESTORE)
     assert resources(at_b) == restored
+
+    # Its guest may have written to its root disk, and its port outlives it.
+    rehearsed = Guest(at_b.site, "from-image")
+    [written_id] = rehearsed.volumes()
+    at_b.connection.compute.delete_server(rehearsed.id)
+    until(
+        lambda: not rehearsed.read() and at_b.site.cloud.volume(written_id).status == "available", 120, "the deletion"
+    )
+    assert written_id in at_b.run(RESTORE)
+    assert written_id not in Guest(at_b.site, "from-image").volumes()
+    assert at_b.site.cloud.volume(written_id).status == "available"
+    assert project_addresses(at_b) == original.addresses
 
 
 def test_a_pattern_skips_the_servers_that_still_exist(original):

@@ -2,6 +2,7 @@
 
 import json
 import threading
+from datetime import datetime, timedelta
 from urllib.parse import unquote
 from uuid import uuid4
 
@@ -17,6 +18,12 @@ def _refusal(status, message):
     return Answer(status, {"computeFault": {"code": status, "message": message}})
 
 
+def _set_status(volume, status):
+    """Cinder's clock has moved on by then."""
+    updated_at = datetime.fromisoformat(volume.get("updated_at") or volume["created_at"]) + timedelta(seconds=1)
+    volume |= {"status": status, "updated_at": updated_at.isoformat()}
+
+
 class ComputeApi:
     """A new server is in BUILD, with unbound ports, until it is read by its ID."""
 
@@ -27,7 +34,7 @@ class ComputeApi:
         self.flavors = ["small"]
         self.key_pairs = []
         self.server_groups = []
-        """Each has a `name`, `policies` and `members`."""
+        """Each has an `id`, a `name`, `policies` and `members`."""
         self.created = []
         """The accepted requests for servers."""
         self.floating_ips = {}
@@ -63,7 +70,7 @@ class ComputeApi:
             ATTACHED_VOLUMES_KEY: [*own, *shared],
         } | fields
         for volume in self._volumes_of(server):
-            volume["status"] = "in-use"
+            _set_status(volume, "in-use")
             volume.setdefault("attachments", []).append({"server_id": server["id"]})
         self._bind(server["id"], ports)
         return self.servers.setdefault(server["id"], server)
@@ -76,7 +83,7 @@ class ComputeApi:
                 del self.neutron.ports[port["id"]]
         for volume in self._volumes_of(self.servers.pop(server_id)):
             volume["attachments"] = [each for each in volume["attachments"] if each["server_id"] != server_id]
-            volume["status"] = "in-use" if volume["attachments"] else "available"
+            _set_status(volume, "in-use" if volume["attachments"] else "available")
 
     def ports_of(self, server_id):
         ports = map(self.neutron.ports.get, self._port_ids[server_id])
@@ -110,7 +117,7 @@ class ComputeApi:
             case ["os-keypairs", name] if unquote(name) in self.key_pairs:
                 return Answer(body={"keypair": {"name": unquote(name)}})
             case ["servers"] if request.method == "POST":
-                return self._accept(request.json["server"])
+                return self._accept(request.json["server"], request.json.get("os:scheduler_hints", {}))
             case ["servers", "detail"]:
                 return Answer(body={"servers": [self._shown(each) for each in self.servers.values()]})
             case ["servers", server_id, *_] if server_id in self.broken:
@@ -157,7 +164,7 @@ class ComputeApi:
             all_groups += [{"name": each} for each in groups or ()]
         return {"addresses": addresses, "security_groups": all_groups} | server
 
-    def _accept(self, asked):
+    def _accept(self, asked, hints):
         disks = asked.get("block_device_mapping_v2", ())
         volumes = [{"id": each["uuid"]} for each in disks if each["source_type"] == "volume"]
         for each in volumes:
@@ -174,6 +181,8 @@ class ComputeApi:
         server["config_drive"] = "True" if asked.get("config_drive") else ""
         server["key_name"] = asked.get("key_name")
         server["flavor"]["original_name"] = asked["flavorRef"].removeprefix("id-")
+        if "group" in hints:
+            next(each for each in self.server_groups if each["id"] == hints["group"])["members"].append(server["id"])
         self.created.append(asked)
         self._building[server["id"]] = asked
         return Answer(202, {"server": {"id": server["id"]}})
@@ -198,6 +207,9 @@ class ComputeApi:
     def _fault(self, asked, groups):
         if asked["name"] in self.failing_builds:
             return "No valid host was found."
+        for each in groups:
+            if named(self.neutron.groups, each)["project_id"] != PROJECT:  # as up to OpenStack 2024.2
+                return f"Security group {each} not found."
         for each in _interfaces(asked):
             port = self.neutron.ports.get(each.get("port"))
             if "port" in each and (port is None or port["device_id"]):

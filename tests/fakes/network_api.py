@@ -1,6 +1,7 @@
 """Neutron's API as a member sees it with the default policy. tests/contract/openstack/test_server_ports.py checks it."""
 
 from datetime import timedelta
+from ipaddress import ip_address, ip_network
 from itertools import count
 from uuid import uuid4
 
@@ -28,14 +29,24 @@ def _add(things, fields):
 class NetworkApi:
     def __init__(self):
         self.networks = {}
+        self.subnets = {}
         self.groups = {}
         self.ports = {}
         self._numbers = count(1)
         self.add_group("default")
 
-    def add_network(self, name, **fields):
+    def add_network(self, name, cidr="10.0.0.0/16", **fields):
         """With another `project_id`, it is a shared network."""
-        return _add(self.networks, {"name": name, SECURITY: True, "subnets": [str(uuid4())]} | fields)
+        network = _add(self.networks, {"name": name, SECURITY: True, "subnets": []} | fields)
+        if "subnets" not in fields:
+            self.add_subnet(network["id"], cidr)
+        return network
+
+    def add_subnet(self, network, cidr, **fields):
+        network = named(self.networks, network)
+        subnet = _add(self.subnets, {"network_id": network["id"], "cidr": cidr, "ipv6_address_mode": None} | fields)
+        network["subnets"].append(subnet["id"])
+        return subnet
 
     def add_group(self, name, **fields):
         return _add(self.groups, {"name": name} | fields)
@@ -49,7 +60,7 @@ class NetworkApi:
             "device_id": "",
             "admin_state_up": True,
             "mac_address": f"fa:16:3e:00:{number // 256:02x}:{number % 256:02x}",
-            "fixed_ips": [{"ip_address": f"10.0.{number // 256}.{number % 256}"}],
+            "fixed_ips": [self._next_address(each) for each in self._subnets_of(network)],
             "created_at": f"{START + timedelta(seconds=number):%FT%TZ}",
             SECURITY: network[SECURITY],
         } | fields
@@ -59,9 +70,41 @@ class NetworkApi:
         port[PAIRS] = [{"mac_address": port["mac_address"]} | each for each in fields.get(PAIRS, ())]
         return _add(self.ports, port)
 
+    def _subnets_of(self, network):
+        return [each for each in self.subnets.values() if each["network_id"] == network["id"]]
+
+    def _used_addresses(self, network_id):
+        used = set()
+        for port in self.ports.values():
+            if port["network_id"] == network_id:
+                used.update(each["ip_address"] for each in port["fixed_ips"])
+        return used
+
+    def _next_address(self, subnet):
+        """Neutron may choose any free address. The lowest is the most likely to be that of a lost server."""
+        used = self._used_addresses(subnet["network_id"])
+        return {"ip_address": next(str(it) for it in ip_network(subnet["cidr"]).hosts() if str(it) not in used)}
+
+    def _address_refusal(self, network, address):
+        subnets = [each for each in self._subnets_of(network) if ip_address(address) in ip_network(each["cidr"])]
+        if network["project_id"] != PROJECT:
+            return refusal(403, "PolicyNotAuthorized")
+        if not subnets:
+            return refusal(400, "InvalidIpForNetwork")
+        if subnets[0]["ipv6_address_mode"] == "slaac":
+            return refusal(400, "InvalidInput")
+        if address in self._used_addresses(network["id"]):
+            return refusal(409, "IpAddressAlreadyAllocated")
+        return None
+
     def answer(self, request):
         kind, _, key = request.path.removeprefix("/network/v2.0/").partition("/")
-        things = {"networks": self.networks, "security-groups": self.groups, "ports": self.ports}.get(kind)
+        things = {
+            "networks": self.networks,
+            "subnets": self.subnets,
+            "security-groups": self.groups,
+            "ports": self.ports,
+        }.get(kind)
         if things is None or (key and key not in things):
             return refusal(404, "NotFound")
         plural = kind.replace("-", "_")
@@ -89,4 +132,9 @@ class NetworkApi:
                 return refusal(409, "AddressPairAndPortSecurityRequired")
             if groups:
                 return refusal(400, "PortSecurityAndIPRequiredForSecurityGroups")
+        for each in asked.get("fixed_ips", ()):
+            if "subnet_id" in each:
+                each |= self._next_address(self.subnets[each["subnet_id"]])
+            elif refused := self._address_refusal(network, each["ip_address"]):
+                return refused
         return Answer(201, {"port": self.add_port(network["id"], groups, **asked)})

@@ -125,7 +125,8 @@ class RestoringCloud(SmallCloud):
         return super().answer_to(request)
 
     def _add(self, kind: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        made = super()._add(kind, {**body, "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}"})
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}"
+        made = super()._add(kind, {"updated_at": now, **body, "created_at": now})
         if "imageRef" in body:
             self.made_of[made["id"]] = self._uploads[body["imageRef"]]
         return made

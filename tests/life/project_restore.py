@@ -47,7 +47,7 @@ def _new_project(site):
                 if not cloud.things["volumes"].get(each.id, {}).get("attachments"):
                     shown = {"id": each.id, "name": each.name, "status": each.status, "metadata": each.metadata}
                     boot = {"bootable": str(each.bootable).lower(), "volume_image_metadata": each.image_metadata}
-                    cloud._add("volumes", shown | boot)
+                    cloud._add("volumes", shown | boot | {"updated_at": each.facts().updated_at})
 
         nova.rule = show_volumes
         clouds = {"clouds": {"openstack": cloud.clouds_yaml()["clouds"]["here"]}}

@@ -24,7 +24,7 @@ COMMAND_GROUPS = {
         " --skip-retired",
         "Which backups": "--as-of --site --tag --same-run --mixed-runs --allow-incomplete --bucket-time",
         "New volumes": f"{_NEW_VOLUMES} --reserve",
-        "New servers": "--create-server --flavor --image --key-name --network --security-group",
+        "New servers": "--create-server --start-stopped --skip-stopped --skip-outdated --flavor --image --key-name --network --security-group",
         "Names at this site": f"{_MAPPINGS} --map-flavor --map-network --map-security-group",
     },
     "rollback": {

@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say, say_verbatim
@@ -17,9 +16,16 @@ from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
 from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.server.addresses import AddressChange
 from cinderbank.client.server.build import ServerBuilder
-from cinderbank.client.server.named_target import choose_named_sets
-from cinderbank.client.server.plan import ServerOptions, ServerPlan, format_port, plan_server, unused_map_warnings
+from cinderbank.client.server.plan import (
+    ServerOptions,
+    ServerPlan,
+    format_group,
+    format_port,
+    plan_server,
+    unused_map_warnings,
+)
 from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
@@ -31,10 +37,10 @@ from cinderbank.time_format import format_time
 class ServerRestore:
     """Shows and creates the servers that one `restore` command names. Only --create-server calls `cloud`."""
 
-    def __init__(self, arguments: ServerRequest, backups: Sequence[Backup], cloud: Callable[[], JobCloud]) -> None:
-        """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
+    def __init__(self, arguments: ServerRequest, sets: Sequence[ServerSet], cloud: Callable[[], JobCloud]) -> None:
+        """Print the sets, and check that --create-server can work. Raises InvalidSpec."""
         self._request = arguments
-        self.sets = choose_named_sets(arguments, backups)
+        self.sets = sets
         for each in self.sets:
             print_server(each)
         self._cloud = cloud
@@ -77,8 +83,7 @@ class ServerRestore:
                 print_command("This", order, self._options)
         for order, result in zip(orders, build_servers(self._cloud, orders, self._options), strict=True):
             if not result.is_up:
-                say("The volumes are restored. Another restore would create them again.")
-                print_command("When they are available and the problem is solved, this", order, self._options)
+                print_remedy(order, self._options)
                 code = FAILED
         return code
 
@@ -96,6 +101,12 @@ class BuildResult:
     server_id: str | None
     is_up: bool = False
     messages: list[str] = field(default_factory=list)
+    changed_addresses: Sequence[AddressChange] = ()
+
+    def finish(self, builder: ServerBuilder, plan: ServerPlan, server_id: str) -> None:
+        self.is_up = builder.finish(plan, server_id, self.say)
+        if self.is_up:
+            self.changed_addresses = builder.changed_addresses(plan, server_id, self.say)
 
     def say(self, text: str) -> None:
         self.messages.append(text)
@@ -103,25 +114,51 @@ class BuildResult:
 
 
 def build_servers(
-    cloud: Callable[[], JobCloud], orders: Sequence[ServerOrder], options: ServerOptions
+    cloud: Callable[[], JobCloud],
+    orders: Sequence[ServerOrder],
+    options: ServerOptions,
+    *,
+    stopped: Sequence[ServerSet] = (),
+    postponed: Sequence[ServerSet] = (),
 ) -> list[BuildResult]:
-    """Request all servers, and then wait for them, so that one that fails or hangs does not hold up the others."""
-    if not orders:
+    """Claim the addresses of all servers, request them all, and then wait for them, so that one that fails or hangs
+    does not hold up the others. The addresses of `stopped` servers stay claimed for them. Those of `postponed` ones,
+    which a repeat may create, are only held until the others are built."""
+    if not orders and not stopped:
         return []
     results = [BuildResult(each.started_id) for each in orders]
     try:
         with open_connection(cloud()) as connection:
             builder = ServerBuilder(connection)
-            plans = [builder.plan(each.server_set, options) for each in orders]  # again, as hours may have passed
+            plans = []
+            for order in orders:
+                plan = builder.plan(order.server_set, options)  # again, as hours may have passed
+                plans.append(plan if order.started_id else builder.claim_addresses(plan))
+            for each in stopped:
+                _report_claims(builder.claim_addresses(builder.plan(each, options)))
+            held = [builder.claim_addresses(builder.plan(each, options)) for each in postponed]
             for order, plan, result in zip(orders, plans, results, strict=True):
                 result.server_id = order.started_id or builder.start(plan, order.volume_ids, result.say)
             for plan, result in zip(plans, results, strict=True):
                 if result.server_id:
-                    result.is_up = builder.finish(plan, result.server_id, result.say)
+                    result.finish(builder, plan, result.server_id)
+            # Only now, because Nova chooses the addresses of its own ports during the builds.
+            for plan, result in zip(plans, results, strict=True):
+                if not result.server_id:
+                    builder.clean_up(plan, result.say)
+            for plan in held:
+                builder.clean_up(plan, say_verbatim)
     except CinderbankError as error:  # the login has failed
         for order, result in zip(orders, results, strict=True):
             result.say(f"Server {order.server_set.server.name}: {error.message}")
     return results
+
+
+def _report_claims(plan: ServerPlan) -> None:
+    if port_ids := [each.claimed_id for each in plan.ports if each.claimed_id]:
+        say_verbatim(
+            f"Server {plan.original.name} is not created. These ports keep its addresses: {', '.join(port_ids)}"
+        )
 
 
 def server_options(request: ServerRequest) -> ServerOptions:
@@ -142,12 +179,20 @@ def print_command(lead: str, order: ServerOrder, options: ServerOptions) -> None
     say_verbatim(f"  {plan_server(order.server_set, options).command(order.volume_ids)}")
 
 
+def print_remedy(order: ServerOrder, options: ServerOptions) -> None:
+    """Say how to go on with a named server that has its volumes, but could not be created."""
+    say("The volumes are restored. Another restore would create them again.")
+    print_command("When they are available and the problem is solved, this", order, options)
+
+
 def print_server_plan(server_set: ServerSet, plan: ServerPlan, request: ServerRequest) -> None:
     name = server_set.server.name
     for note in plan.notes:
         say_verbatim(f"Server {name}: {note}")
     for warning in plan.warnings:
         say_verbatim(f"Warning: server {name}, {warning}")
+    if server_set.server.was_stopped:
+        say_verbatim(f"Warning: server {name} was {server_set.server.state}, but a new server always starts.")
     if request.image and server_set.has_boot_volume:
         say("Warning: with --image, the restored boot volume is attached as a data volume.")
 
@@ -162,12 +207,15 @@ def print_server(found: ServerSet) -> None:
     say_verbatim(f"Server {server.name} ({server.id}) as it was at {found.site}, {format_time(found.snapshot_at)}:")
     flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"
     named = [
+        ("State:", server.state),
         ("Flavor:", flavor),
         ("Zone:", server.availability_zone),
         ("Key pair:", server.key_name),
         ("Groups:", ", ".join(server.security_groups)),
+        ("Server group:", ", ".join(map(format_group, server.server_groups or ()))),
         *(("Port:", format_port(each)) for each in server.ports),
         *(("Boot volume:" if each.boot else "Volume:", found.label_of(each)) for each in server.volumes),
+        *(("Shared:", each) for each in found.describe_sharing()),
         ("Root disk:", found.describe_root_disk()),
     ]
     print_labeled([(label, Verbatim(value or "")) for label, value in named], sys.stderr)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any
 
 from openstack.connection import Connection
@@ -34,6 +35,34 @@ class Network:
     """True for its owner and for an administrator. By Neutron's default policy, only they may set the port security
     and the address pairs of a port."""
     has_subnet: bool = True
+    is_private: bool = False
+    """True if the project owns it, and it is neither shared nor external."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subnet:
+    id: str
+    cidr: IPv4Network | IPv6Network
+    is_automatic: bool = False
+    """True for SLAAC: each port gets an address that follows from its MAC address, and cannot ask for another."""
+
+    def has(self, address: str) -> bool:
+        return self.has_version_of(address) and ip_address(address) in self.cidr
+
+    def has_version_of(self, address: str) -> bool:
+        try:
+            return ip_address(address).version == self.cidr.version
+        except ValueError:
+            return False
+
+
+@dataclass(frozen=True, slots=True)
+class FixedIps:
+    """The addresses that a new port asks for. If it asks for nothing, Neutron chooses."""
+
+    addresses: tuple[str, ...] = ()
+    subnet_ids: tuple[str, ...] = ()
+    """It also gets any address of each of these."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +87,7 @@ class PortFacts:
     created_at: str
     """In ISO 8601, with whole seconds."""
     settings: PortSettings
+    description: str = ""
 
 
 class OpenStackNeutron:
@@ -101,7 +131,15 @@ class OpenStackNeutron:
                 ids_by_name.setdefault(network.text("name"), set()).add(network.needed_text("id"))
         return ids_by_name
 
-    def create_port(self, name: str, description: str, settings: PortSettings, network: Network) -> PortFacts:
+    def subnets(self, network_id: str) -> list[Subnet]:
+        call = Call("list", "subnets")
+        params = {"network_id": network_id}
+        listed = list_items(self._proxy, self._url("/subnets", call), call, key="subnets", params=params)
+        return [_parse_subnet(JsonBody(each, call), call) for each in listed if params.items() <= each.items()]
+
+    def create_port(
+        self, name: str, description: str, settings: PortSettings, network: Network, fixed_ips: FixedIps
+    ) -> PortFacts:
         """Create a port with all its settings in one request. Not idempotent."""
         call = Call("create", f"port {name}", makes=True, bad_request=InvalidSpec)
         port: dict[str, Any] = {
@@ -117,6 +155,9 @@ class OpenStackNeutron:
             port["admin_state_up"] = False
         if settings.address_pairs:
             port["allowed_address_pairs"] = [each.model_dump(exclude_none=True) for each in settings.address_pairs]
+        if fixed_ips.addresses:
+            port["fixed_ips"] = [{"ip_address": each} for each in fixed_ips.addresses]
+            port["fixed_ips"] += [{"subnet_id": each} for each in fixed_ips.subnet_ids]
         response = write(self._proxy, "POST", self._url("/ports", call), call, {"port": port}, expected=(201,))
         return parse_created(response, call, lambda body: _parse_port(body.get("port"), call))
 
@@ -142,6 +183,15 @@ def has_port_security(port_or_network: Mapping[str, Any]) -> bool:
     return port_or_network.get(PORT_SECURITY_KEY) is not False
 
 
+def _parse_subnet(subnet: JsonBody, call: Call) -> Subnet:
+    try:
+        cidr = ip_network(subnet.needed_text("cidr"), strict=False)
+    except ValueError:
+        raise protocol_error(call, "`cidr` is not a network") from None
+    modes = {subnet.text("ipv6_address_mode"), subnet.text("ipv6_ra_mode")}
+    return Subnet(subnet.needed_text("id"), cidr, is_automatic=not modes.isdisjoint({"slaac", "dhcpv6-stateless"}))
+
+
 def _parse_port(content: Any, call: Call) -> PortFacts:
     port = JsonBody(content, call)
     group_ids = content.get("security_groups") or []
@@ -162,6 +212,7 @@ def _parse_port(content: Any, call: Call) -> PortFacts:
             pairs,
             is_disabled=content.get("admin_state_up") is False,
         ),
+        description=port.text("description"),
     )
 
 

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from openstack.connection import Connection
 
-from cinderbank.backup.server_metadata import AddressPair
+from cinderbank.backup.server_metadata import AddressPair, ServerGroup
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.openstack.http import (
     Call,
@@ -86,6 +86,7 @@ class NewServer:
     """Used instead of `networks` and `security_groups` if those cannot express the ports."""
     config_drive: bool = False
     metadata: Mapping[str, str] = field(default_factory=dict)
+    server_group_id: str = ""
 
     def command(self, volume_ids: Sequence[str]) -> str:
         """Return the shell command that creates the server. No name can become an option or another command."""
@@ -149,6 +150,8 @@ class ServerCreator:
             disks.insert(0, {"uuid": request["imageRef"], "source_type": "image", "destination_type": "local"})
         disks[0]["boot_index"] = 0
         body = {"server": request | {"block_device_mapping_v2": disks}}
+        if server.server_group_id:
+            body["os:scheduler_hints"] = {"group": server.server_group_id}
         response = write(self._nova, "POST", f"{self._endpoint('compute', call)}/servers", call, body, MICROVERSION)
         return parse_created(response, call, lambda found: JsonBody(found, call).inner("server").id())
 
@@ -172,12 +175,27 @@ class ServerCreator:
     def find_network(self, name: str) -> Network:
         call = Call("find", f"network {name!r}")
         found = self._find("network", name)
+        is_own = found.get("project_id") == self.project_id()
         return Network(
             id=JsonBody(found, call).needed_text("id"),
             has_port_security=has_port_security(found),
-            is_managed=self._is_admin(call) or found.get("project_id") == self.project_id(),
+            is_managed=self._is_admin(call) or is_own,
             has_subnet=found.get("subnets") != [],
+            is_private=is_own and not found.get("shared") and not found.get("router:external"),
         )
+
+    def is_foreign_group(self, name: str) -> bool:
+        """Return True if another project has this security group. Raises InvalidSpec unless exactly one matches."""
+        return self._find("security-group", name).get("project_id") != self.project_id()
+
+    def server_group_ids(self, group: ServerGroup) -> list[str]:
+        """Return the project's server groups with this name and policy."""
+        call = Call("list", "server groups")
+        # Without a microversion, a group has a list of policies.
+        url = f"{self._endpoint('compute', call)}/os-server-groups"
+        listed = list_items(self._nova, url, call, key="server_groups", params={})
+        alike = [it for it in listed if it.get("name") == group.name and group.policy in (it.get("policies") or [""])]
+        return [JsonBody(each, call).needed_text("id") for each in alike]
 
     def _is_admin(self, call: Call) -> bool:
         auth: Any = self._session.auth

@@ -33,7 +33,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | fall_back_from_delta | the snapshot or clone of a delta restore cannot be used | GiveUpSnapshot, GiveUpDelta, their deletion; see restore.delta |
 | clean_up_old_transport | the abandoned transport has leftovers | its clean-up, DeleteVolume |
 | next_step_for_drill | a drill has an image of its scratch volume | see restore.transport.glance |
-| next_step_for_volume | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
+| next_step_for_volume | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.unwritten, restore.pvc.binding |
 
 The transport, and type and zone of the new volume, are chosen when the backup is pinned: see restore.transport and
 restore.placement. A dry run ends there.
@@ -132,6 +132,7 @@ from cinderbank.restore.transport.glance import (
 from cinderbank.restore.transport.registry import TRANSPORTS, choose_transport
 from cinderbank.restore.unfinished import unfinished_volumes
 from cinderbank.restore.unfinished_flattening import flattening
+from cinderbank.restore.unwritten import mark_unwritten
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import pick_cleanup_step
 from cinderbank.runs.image_format import restore_image_bytes, with_transport_advice
@@ -554,7 +555,7 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     if step := chosen_transport(TRANSPORTS, o.memory).open_volume(o, volume, wanted):
         return step
     pvc_step = next_step_for_pvc if o.request.mode is PvcMode.CREATE else next_step_for_reservation
-    if step := next_step_for_properties(o, volume, wanted.metadata) or pvc_step(o, volume):
+    if step := next_step_for_properties(o, volume, wanted.metadata) or mark_unwritten(o, volume) or pvc_step(o, volume):
         return delete_overdue_image(o) or step
     return Conclude(restored_outcome(o, "Restored", f"volume {volume.id} ({volume.name}) is restored"))
 

@@ -132,6 +132,24 @@ def test_only_the_owner_of_a_network_sets_port_security_and_address_pairs(projec
     assert project.request_port(shared, security_groups=[]).status_code == 201
 
 
+def test_only_the_owner_of_a_network_chooses_an_address_and_only_a_free_one_of_a_subnet(project):
+    own = project.network()
+    shared = project.shared_network()
+    assert [project.creator.find_network(each).is_private for each in (own, shared)] == [True, False]
+
+    def status(network_id, address):
+        return project.request_port(network_id, fixed_ips=[{"ip_address": str(address)}]).status_code
+
+    [subnet] = project.neutron.subnets(own)
+    [shared_subnet] = project.neutron.subnets(shared)
+    assert [status(own, each) for each in (subnet.cidr[77], subnet.cidr[77], "192.0.2.7")] == [201, 409, 400]
+    assert status(shared, shared_subnet.cidr[77]) == 403
+    [holder] = project.neutron.ports(network_id=own)
+    assert holder.addresses == {str(subnet.cidr[77])} and not subnet.is_automatic
+    [chosen] = project.port(own, fixed_ips=[{"subnet_id": subnet.id}])["fixed_ips"]
+    assert subnet.has(chosen["ip_address"])
+
+
 def test_a_port_is_found_by_its_description_and_deleted_twice(project):
     mark = f"cinderbank:a={unique_name()}/b"
     port = project.port(project.network(), description=mark)
@@ -181,13 +199,19 @@ def test_a_server_is_described_and_created_again(project):
     assert [each.network_id for each in before.ports] == [each["network_id"] for each in ports]
     assert before.ports[0].fixed_addresses == tuple(each["ip_address"] for each in ports[0]["fixed_ips"])
     project.delete(original)
+    for each in ports:
+        project.neutron.delete_port(each["id"])
 
     builder = ServerBuilder(project.connection)
     plan = builder.plan(set_of(before), ServerOptions())
-    server_id = builder.start(plan, [], print)
+    server_id = builder.start(builder.claim_addresses(plan), [], print)
     assert [each.id for each in project.nova.servers() if is_restored_from(each, before)] == [server_id]
     assert builder.finish(plan, server_id, print)
 
     after = project.nova.describe(project.nova.find_server(server_id), "two")
     assert [(it.network, it.security) for it in after.ports] == [(it.network, it.security) for it in before.ports]
     assert after.config_drive
+    on_own_networks = (0, 2)
+    assert [after.ports[it].addresses for it in on_own_networks] == [
+        before.ports[it].addresses for it in on_own_networks
+    ]

@@ -26,7 +26,7 @@ from cinderbank.client.restore.planner import make_plan
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
 from cinderbank.client.restore.volume_target import VolumeTarget
 from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
-from cinderbank.client.server.named_target import target_of_sets
+from cinderbank.client.server.named_target import choose_named_sets, has_peer_outside, target_of_sets
 from cinderbank.client.server.selection import has_wildcard, patterns_among
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import RunWarning
@@ -38,6 +38,19 @@ SERVER_OPTIONS = (
         "--allow-incomplete", action="store_true", help="with --server: use the newest set, even if volumes are missing"
     ),
     Option("--create-server", action="store_true", help="with --server: also create the server"),
+    [
+        Option(
+            "--start-stopped",
+            action="store_true",
+            help="with a pattern: also create the servers that were not running, which starts them",
+        ),
+        Option("--skip-stopped", action="store_true", help="with a pattern: restore only the volumes of such servers"),
+    ],
+    Option(
+        "--skip-outdated",
+        action="store_true",
+        help="with a pattern: restore only the volumes of servers whose backups ended earlier than the others",
+    ),
     Option("--flavor", metavar="NAME", help=f"{_OVERRIDE} flavor"),
     Option("--image", metavar="NAME", help=f"{_OVERRIDE} image"),
     Option("--key-name", metavar="NAME", help=f"{_OVERRIDE} key pair; '' for none"),
@@ -189,7 +202,10 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: Restor
     try:
         if patterns or request.all_volumes:
             return restore_project(backend, request, arguments)
-        servers = ServerRestore(request, backups, backend.cloud)
+        sets = choose_named_sets(request, backups)
+        if has_peer_outside(sets):
+            return restore_project(backend, request, arguments, is_all_or_nothing=True)
+        servers = ServerRestore(request, sets, backend.cloud)
     except CinderbankError:
         _warn(backend.source.gaps())
         raise

@@ -33,6 +33,9 @@ class RestoreOptions(NewVolumeOptions):
     server: list[str]
     allow_incomplete: bool
     create_server: bool
+    start_stopped: bool
+    skip_stopped: bool
+    skip_outdated: bool
     flavor: str | None
     image: str | None
     key_name: str | None
@@ -67,10 +70,14 @@ class RestoreOptions(NewVolumeOptions):
             "--map-network": self.map_network,
             "--map-security-group": self.map_security_group,
         }
+        for_stopped = {"--start-stopped": self.start_stopped, "--skip-stopped": self.skip_stopped}
+        if not self.create_server and (option := first_given(for_stopped)):
+            raise InvalidSpec(f"{option} needs --create-server")
         if not self.server:
             only_for_servers = {
                 "--allow-incomplete": self.allow_incomplete,
                 "--create-server": self.create_server,
+                "--skip-outdated": self.skip_outdated,
                 "--flavor": self.flavor,
                 "--image": self.image,
                 "--key-name": self.key_name,

@@ -1,11 +1,11 @@
-"""Runs `restore --server` with patterns or with --all-volumes: shows the plan, restores volumes and creates servers."""
+"""Runs `restore --server` where the project's state matters: with patterns, --all-volumes or a shared volume."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import redirect_stdout
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.catalog.runs import read_server
@@ -16,9 +16,11 @@ from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, confirm, print_plan, print_reminders
 from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.servers import (
+    BuildResult,
     ServerOrder,
     build_servers,
     print_command,
+    print_remedy,
     print_server,
     print_server_plan,
     server_options,
@@ -49,8 +51,11 @@ from cinderbank.openstack.session import Connection, describe_connection
 _SERVER_COLUMNS = "server originalID snapshotAt action message"
 
 
-def restore_project(backend: Backend, request: ServerRequest, arguments: RestoreOptions) -> int:
-    """Return the exit code, which is 0 only if everything that the request means is in the project."""
+def restore_project(
+    backend: Backend, request: ServerRequest, arguments: RestoreOptions, *, is_all_or_nothing: bool = False
+) -> int:
+    """Return the exit code, which is 0 only if everything that the request means is in the project. A command with only
+    names `is_all_or_nothing`, because its corrected repeat would restore the other servers a second time."""
     options = server_options(request)
     server_plans: dict[str, ServerPlan] = {}
     with open_connection(backend.cloud()) as connection:
@@ -67,7 +72,7 @@ def restore_project(backend: Backend, request: ServerRequest, arguments: Restore
         if step.action is ServerAction.VOLUMES_ONLY:
             server_plans[step.server_set.server.id] = plan_server(step.server_set, options)
     _show_plan(plan, server_plans, request, arguments)
-    if request.dry_run:
+    if request.dry_run or (is_all_or_nothing and plan.table.problems):
         return FAILED if plan.table.problems else OK
     if not _confirm(plan, arguments):
         say("Nothing was restored.")
@@ -90,9 +95,12 @@ def _server_row(step: ServerStep) -> Row:
         "server": step.server_set.server.name,
         "originalID": step.server_set.server.id,
         "snapshotAt": step.server_set.snapshot_at,
+        "state": step.server_set.server.state,
+        "serverGroups": [each.name for each in step.server_set.server.server_groups or ()],
         "action": step.action.value,
         "message": step.message,
         "restoredID": step.restored_id,
+        "changedAddresses": list(map(asdict, step.changed_addresses)),
     }
 
 
@@ -111,6 +119,8 @@ def _show_plan(
             print_server(step.server_set)
             print_server_plan(step.server_set, server_plan, request)
             warnings += server_plan.warnings
+        elif step.action is ServerAction.STOPPED:
+            print_server(step.server_set)
         rows.append({**_server_row(step), "warnings": warnings})
     with redirect_stdout(sys.stdout if request.dry_run and arguments.output != "json" else sys.stderr):
         print_table(_SERVER_COLUMNS, rows)
@@ -140,7 +150,7 @@ def _run(backend: Backend, plan: ProjectPlan, state: ProjectState, request: Serv
     if all(map(has_outcome, runs)):  # a restore that still waits may need the quota
         runs += backend.run_restores(last)
     elif last:
-        say(f"{format_count(len(last), 'volume')} of outdated servers will be restored after the others.")
+        say(f"{format_count(len(last), 'volume')} of servers that are left out will be restored after the others.")
 
     failed = [each for each in servers if each.action is ServerAction.NOT_POSSIBLE]
     problems = {**plan.table.problems, **{it.label: explain_reason(SERVER_NOT_RESTORED, it.message) for it in failed}}
@@ -176,10 +186,19 @@ def _finish_servers(
                 print_command("This", ServerOrder(step.server_set, own_ids), options)
             case ServerAction.CREATE | ServerAction.ALREADY_RESTORED if request.create_server:
                 orders[step.label] = ServerOrder(step.server_set, own_ids, step.restored_id)
-    for label, built in zip(orders, build_servers(backend.cloud, [*orders.values()], options), strict=True):
-        step = replace(steps[label], restored_id=built.server_id)
-        if built.is_up:
-            steps[label] = replace(step, message=step.message or f"server {built.server_id} is created")
-        else:
-            steps[label] = step.refused(" ".join(built.messages))
+    stopped = [each.server_set for each in plan.servers if each.action is ServerAction.STOPPED]
+    postponed = [each.server_set for each in steps.values() if each.is_problem and each.server_set not in stopped]
+    results = build_servers(backend.cloud, [*orders.values()], options, stopped=stopped, postponed=postponed)
+    for label, built in zip(orders, results, strict=True):
+        steps[label] = _after_build(steps[label], built)
+        if steps[label].is_named and not built.is_up and not orders[label].started_id:
+            print_remedy(orders[label], options)
     return list(steps.values())
+
+
+def _after_build(step: ServerStep, built: BuildResult) -> ServerStep:
+    step = replace(step, restored_id=built.server_id)
+    if not built.is_up:
+        return step.refused(" ".join(built.messages))
+    parts = [step.message or f"server {built.server_id} is created", *map(str, built.changed_addresses)]
+    return replace(step, message="; ".join(parts), changed_addresses=built.changed_addresses)

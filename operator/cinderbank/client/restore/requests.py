@@ -21,6 +21,9 @@ class ServerRequest(UserRestoreRequest):
     server: Sequence[str]
     allow_incomplete: bool = False
     create_server: bool = False
+    start_stopped: bool = False
+    skip_stopped: bool = False
+    skip_outdated: bool = False
     flavor: str | None = None
     image: str | None = None
     key_name: str | None = None

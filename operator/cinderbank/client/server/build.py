@@ -1,14 +1,7 @@
-"""Checks the plan of a server against the cloud, and creates the server with its ports.
+"""Checks the plan of a server against the cloud, claims its addresses, and creates it.
 
-The command may be killed at any request, so the request that creates a server or a port also marks it with its set.
-A port keeps the mark until its server is built. From then on it is the user's, even if it is detached.
-
-| A marked port | What happens to it |
-|---|---|
-| belongs to a server | It stays. |
-| is free, but a server of its set is or may be building | It stays, because Nova binds ports only during the build. |
-| is free, and is exactly what the plan needs | It is used. |
-| is free otherwise | It is deleted. |
+The command may be killed at any request, so the request that creates a server also marks it with its set. new_ports.py
+does the same for its ports.
 """
 
 from __future__ import annotations
@@ -21,25 +14,25 @@ from dataclasses import replace
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.client.cluster import POLL_SECONDS
 from cinderbank.client.server import ports as server_ports
-from cinderbank.client.server.plan import (
-    RESTORED_FROM_KEY,
-    ServerOptions,
-    ServerPlan,
-    is_restored_from,
-    plan_server,
-    restored_from,
+from cinderbank.client.server.addresses import (
+    AddressChange,
+    NetworkUse,
+    address_changes,
+    with_free_addresses,
+    without_addresses,
 )
+from cinderbank.client.server.new_ports import MAY_BE_BUILDING, NewPorts
+from cinderbank.client.server.plan import ServerOptions, ServerPlan, group_warning, plan_server, restored_from
 from cinderbank.client.server.ports import PlannedPort
 from cinderbank.client.server.sets import ServerSet
-from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, Unavailable, Unsupported
+from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, OutcomeUnknown, Unavailable
 from cinderbank.openstack.neutron import Network, OpenStackNeutron, PortFacts, PortSettings
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.server_creation import ServerCreator
 from cinderbank.openstack.session import Connection
 
 BUILD_TIMEOUT_SECONDS = 1800.0
-_MAY_BE_BUILDING = ("BUILD", "UNKNOWN")
-_NOT_BUILT = (*_MAY_BE_BUILDING, "ERROR", "DELETED", "SOFT_DELETED")
+_NOT_BUILT = (*MAY_BE_BUILDING, "ERROR", "DELETED", "SOFT_DELETED")
 
 Say = Callable[[str], None]
 
@@ -51,6 +44,9 @@ class ServerBuilder:
         self._creator = ServerCreator(connection)
         self._nova = OpenStackNova(connection)
         self._neutron = OpenStackNeutron(connection)
+        self._ports = NewPorts(self._creator, self._nova, self._neutron)
+        self._in_doubt: set[str] = set()
+        """The marks of the servers whose request had no answer."""
 
     def plan(self, server_set: ServerSet, options: ServerOptions) -> ServerPlan:
         """Return the plan for this cloud, with all its problems. Changes nothing."""
@@ -63,6 +59,9 @@ class ServerBuilder:
                     networks[name] = self._creator.find_network(name)
             plan = replace(plan, ports=tuple(self._fit_ports(plan.original, options, networks)))
             problems += self._missing_names(plan)
+            plan = replace(plan, ports=tuple(map(self._with_group_owners, plan.ports)))
+            plan = replace(plan, ports=tuple(self._with_addresses(plan, index) for index in range(len(plan.ports))))
+            plan = self._with_server_group(plan)
         except CinderbankError as error:
             problems.append(error.message)
         problems += [f"{plan.port_label(index)}: {it.problem}" for index, it in enumerate(plan.ports) if it.problem]
@@ -72,7 +71,7 @@ class ServerBuilder:
         self, original: ServerDescription, options: ServerOptions, networks: dict[str, Network]
     ) -> Iterator[PlannedPort]:
         ports = server_ports.wanted_ports(original, options)
-        if any(each.address_pairs for each in ports) and (reason := self._why_addresses_are_taken(original)):
+        if any(each.address_pairs for each in ports) and (reason := self._why_place_is_taken(original)):
             ports = [server_ports.without_address_pairs(each, reason) for each in ports]
         if server_ports.loses_all_filters(original, [networks.get(each.network) for each in ports]):
             ports = [replace(each, is_filtered=True) for each in ports]
@@ -80,8 +79,49 @@ class ServerBuilder:
             network = networks.get(port.network)
             yield server_ports.fit_to_network(port, network) if network else server_ports.fit_to_any_network(port)
 
-    def _why_addresses_are_taken(self, original: ServerDescription) -> str:
-        """Return "" only if the original is gone. Otherwise its copy could take over a virtual IP that is in use."""
+    def _with_group_owners(self, port: PlannedPort) -> PlannedPort:
+        with suppress(InvalidSpec):  # a missing group is among the problems
+            return replace(port, has_foreign_group=any(map(self._creator.is_foreign_group, port.groups)))
+        return port
+
+    def _with_addresses(self, plan: ServerPlan, index: int) -> PlannedPort:
+        port = plan.ports[index]
+        network = port.found_network
+        if network is None or not port.old_addresses:
+            return port
+        if not network.is_private:
+            return without_addresses(port, port.old_addresses, "its network is shared, external or another project's")
+        try:
+            subnets = self._neutron.subnets(network.id)
+            listed = self._neutron.ports(network_id=network.id)
+        except (Forbidden, AuthRefused) as error:
+            return without_addresses(port, port.old_addresses, error.message)
+        # A free port with its own name holds the addresses for this very server.
+        others = [each for each in listed if each.device_id or each.name != plan.port_name(index)]
+        return with_free_addresses(port, NetworkUse(subnets, others))
+
+    def _with_server_group(self, plan: ServerPlan) -> ServerPlan:
+        """Nova puts a server into at most one group, and only when it is created."""
+        if not plan.original.server_groups:
+            return plan
+        group = plan.original.server_groups[0]
+        try:
+            found_ids = self._creator.server_group_ids(group)
+        except CinderbankError as error:
+            return replace(plan, group_warnings=(group_warning(group, error.message),))
+        if not found_ids:
+            cause = "this project lacks it; create it before the server"
+        elif len(found_ids) > 1:
+            cause = "this project has several of that name"
+        else:
+            cause = self._why_place_is_taken(plan.original)
+        if cause:
+            return replace(plan, group_warnings=(group_warning(group, cause),))
+        return replace(plan, server_group_id=found_ids[0], group_warnings=())
+
+    def _why_place_is_taken(self, original: ServerDescription) -> str:
+        """Return "" only if the original is gone. Otherwise its copy could take over a virtual IP that is in use, or
+        need one more host for its server group."""
         try:
             found = self._nova.find_server(original.id)
             if found and found.status != "DELETED":
@@ -108,56 +148,52 @@ class ServerBuilder:
                 self._creator.require_key_pair(plan.key_name)
         return problems
 
+    def claim_addresses(self, plan: ServerPlan) -> ServerPlan:
+        """Create the ports that get old addresses, and return the plan with them. Call it for all servers before the
+        first `start`, in which Neutron may give any free address to another port."""
+        ports = list(plan.ports)
+        problems = plan.problems
+        try:
+            for index, port in enumerate(plan.ports):
+                if not port.addresses:
+                    continue
+                claimed = self._ports.claim(plan, index)
+                ports[index] = replace(port, claimed_id=claimed.id) if claimed else replace(port, addresses=())
+        except CinderbankError as error:
+            problems = tuple(dict.fromkeys((*problems, error.message)))
+        return replace(plan, ports=tuple(ports), problems=problems)
+
     def start(self, plan: ServerPlan, volume_ids: Sequence[str], say: Say) -> str | None:
-        """Create the ports and request the server. Return its ID without waiting, or None after a failure."""
+        """Create the remaining ports and request the server. Return its ID without waiting, or None after a failure.
+        `plan` is the result of `claim_addresses`. After a failure, call `clean_up` once all servers have started."""
         name = plan.original.name
         if plan.problems:
             say(f"Server {name} is not created: {'; '.join(plan.problems)}")
             return None
         try:
-            server_id = self._request_server(plan, volume_ids, self._provide_ports(plan), say)
+            server_id = self._request_server(plan, volume_ids, self._ports.provide(plan), say)
         except CinderbankError as error:
             say(f"Server {name} is not created: {error.message}")
-            self._clean_up(plan, say)
             return None
         if server_id:
             say(f"Nova is building server {name} with the ID {server_id}.")
         return server_id
 
-    def _provide_ports(self, plan: ServerPlan) -> list[str]:
-        """Return the IDs of the ports that Nova cannot create itself."""
-        if not plan.server.ports:
-            return []
-        unused = self._unused_ports(plan)
-        port_ids = []
-        for index, port in enumerate(plan.ports):
-            name = plan.port_name(index)
-            network = self._creator.find_network(port.network)
-            group_ids = frozenset(self._creator.find_id("security-group", each) for each in port.groups)
-            wanted = PortSettings(
-                network.id, port.is_filtered is not False, group_ids, frozenset(port.address_pairs), port.is_disabled
-            )
-            found = next((each for each in unused if each.name == name and each.settings == wanted), None)
-            found = found or self._neutron.create_port(name, _port_mark(plan), wanted, network)
-            if found.settings != wanted:
-                raise Unsupported(f"Neutron did not give {plan.port_label(index)} the requested security settings")
-            port_ids.append(found.id)
-        return port_ids
-
     def _request_server(
         self, plan: ServerPlan, volume_ids: Sequence[str], port_ids: Sequence[str], say: Say
     ) -> str | None:
         """Return the new server's ID, or None if it is unknown whether Nova has accepted the request."""
-        before = self._marked_statuses(plan)
+        self._in_doubt.discard(plan.mark)
+        before = self._ports.marked_statuses(plan)
         try:
             return self._creator.create(plan.server, volume_ids, port_ids)
         except OutcomeUnknown as error:
-            after = self._marked_statuses(plan) or {}
+            after = self._ports.marked_statuses(plan) or {}
             if before is not None and len(new_ids := after.keys() - before.keys()) == 1:
                 return new_ids.pop()
             # Nova may still be working on the request, so a list without the server does not free its ports.
             say(f"{error.message}; `openstack server list` shows whether it exists")
-            _report_kept(port_ids, say)
+            self._in_doubt.add(plan.mark)
             return None
 
     def finish(self, plan: ServerPlan, server_id: str, say: Say) -> bool:
@@ -174,7 +210,7 @@ class ServerBuilder:
         is_built = not status.startswith(_NOT_BUILT)
         if is_built and plan.ports:
             self._hand_over_ports(plan, server_id, say)
-        self._clean_up(plan, say)
+        self.clean_up(plan, say)
         return is_built
 
     def _await_build(self, server_id: str) -> str:
@@ -190,48 +226,37 @@ class ServerBuilder:
     def _hand_over_ports(self, plan: ServerPlan, server_id: str, say: Say) -> None:
         """Repeat the plan's `port set` commands with the real IDs, and remove the marks."""
         try:
-            for line in _remaining_steps(plan, self._neutron.ports(device_id=server_id)):
+            attached = self._neutron.ports(device_id=server_id)
+            for line in _remaining_steps(plan, attached):
                 say(f"Warning: server {plan.original.name}, {line}")
-            for port in self._neutron.ports(device_id=server_id, description=_port_mark(plan)):
-                self._neutron.clear_description(port.id)
+            self._ports.hand_over(attached)
         except CinderbankError as error:
             say(f"Warning: {error.message}")
 
-    def _clean_up(self, plan: ServerPlan, say: Say) -> None:
+    def changed_addresses(self, plan: ServerPlan, server_id: str, say: Say) -> list[AddressChange]:
+        """Report and return the addresses that a built server has in place of its original's."""
+        if not plan.ports:
+            return []
+        try:
+            changes = address_changes(plan.ports, self._neutron.ports(device_id=server_id))
+        except CinderbankError as error:
+            say(f"Warning: server {plan.original.name} may have other addresses than its original: {error.message}")
+            return []
+        for each in changes:
+            say(f"Warning: server {plan.original.name}: {each}.")
+        return changes
+
+    def clean_up(self, plan: ServerPlan, say: Say) -> None:
         """Delete the marked ports that no server has, also those of an earlier command with other options."""
         try:
-            for port in self._unused_ports(plan):
+            unused = [] if plan.mark in self._in_doubt else self._ports.unused(plan)
+            for port in unused:
                 self._neutron.delete_port(port.id)
-            _report_kept([each.id for each in self._unbound_ports(plan)], say)
+            _report_kept([each.id for each in self._ports.unbound(plan)], say)
         except CinderbankError as error:
             if plan.server.ports:  # otherwise the cloud may not even have Neutron
                 names = ", ".join(each.name for each in plan.server.ports)
                 say(f"Warning: unused ports with the names {names} may be left: {error.message}")
-
-    def _unused_ports(self, plan: ServerPlan) -> list[PortFacts]:
-        """Return the marked ports that no server has or is about to get. Empty unless Nova confirms that."""
-        unbound = self._unbound_ports(plan)
-        if not unbound:
-            return []
-        statuses = self._marked_statuses(plan)
-        if statuses is None or any(each in _MAY_BE_BUILDING for each in statuses.values()):
-            return []
-        # A build may have bound them, and ended, just before Nova answered.
-        return [each for each in self._unbound_ports(plan) if each in unbound]
-
-    def _unbound_ports(self, plan: ServerPlan) -> list[PortFacts]:
-        marked = self._neutron.ports(description=_port_mark(plan), project_id=self._creator.project_id())
-        return [each for each in marked if not each.device_id]
-
-    def _marked_statuses(self, plan: ServerPlan) -> dict[str, str] | None:
-        """Return, by ID, the status of each server from the plan's set. None if Nova cannot list all servers."""
-        try:
-            listed = self._nova.list_servers()
-        except CinderbankError:
-            return None
-        if listed.unreachable_ids:
-            return None
-        return {each.id: each.status for each in listed.servers if is_restored_from(each, plan.original)}
 
 
 @contextmanager
@@ -240,10 +265,6 @@ def _collecting(problems: list[str]) -> Iterator[None]:
         yield
     except InvalidSpec as error:
         problems.append(error.message)
-
-
-def _port_mark(plan: ServerPlan) -> str:
-    return f"{RESTORED_FROM_KEY}={plan.mark}"
 
 
 def _report_kept(port_ids: Sequence[str], say: Say) -> None:

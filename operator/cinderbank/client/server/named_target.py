@@ -28,6 +28,16 @@ def choose_named_sets(request: ServerRequest, backups: Sequence[Backup]) -> list
     return chosen
 
 
+def has_peer_outside(sets: Sequence[ServerSet]) -> bool:
+    """Return True if one of the servers shared a volume with a server that is not among them. Another command may have
+    restored that volume, which only the state of the project shows."""
+    peer_ids: set[str] = set()
+    for server_set in sets:
+        for others in server_set.peers.values():
+            peer_ids.update(each.id for each in others)
+    return not peer_ids <= {each.server.id for each in sets}
+
+
 def target_of_sets(backend: PlanningBackend, request: ServerRequest, sets: Sequence[ServerSet]) -> VolumeTarget:
     """The labels are backup IDs. Raises InvalidSpec if a key would open a newer backup of one of the servers."""
     specs: dict[str, Raw] = {}

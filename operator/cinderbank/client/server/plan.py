@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from cinderbank.backup.server_metadata import AddressPair, Port, ServerDescription
+from cinderbank.backup.server_metadata import AddressPair, Port, ServerDescription, ServerGroup
 from cinderbank.client.server.ports import PlannedPort, PortOptions, fit_to_any_network, groups_for_nova, wanted_ports
 from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import format_names
@@ -35,6 +35,9 @@ class ServerPlan:
     ports: tuple[PlannedPort, ...]
     problems: tuple[str, ...] = ()
     """Why the server cannot be created."""
+    server_group_id: str = ""
+    group_warnings: tuple[str, ...] = ()
+    """The server groups of the original that it does not join, and why."""
 
     @property
     def mark(self) -> str:
@@ -54,6 +57,7 @@ class ServerPlan:
             ports=[self._new_port(each) for each in range(len(self.ports))] if groups is None else [],
             config_drive=bool(self.original.config_drive),
             metadata={RESTORED_FROM_KEY: self.mark},
+            server_group_id=self.server_group_id,
         )
 
     def _new_port(self, index: int) -> NewPort:
@@ -74,7 +78,7 @@ class ServerPlan:
         found = []
         for index, port in enumerate(self.ports):
             found += [f"{self.port_label(index)}: {each.format('PORT-ID')}" for each in port.warnings]
-        return tuple(found)
+        return (*found, *self.group_warnings)
 
     @property
     def notes(self) -> tuple[str, ...]:
@@ -83,9 +87,13 @@ class ServerPlan:
             security = _format_security(port.is_filtered, port.groups, port.address_pairs)
             if port.is_disabled:
                 security += "; disabled, as the original was"
+            if port.addresses:
+                security += f"; keeps {', '.join(port.addresses)}"
             found.append(f"New {self.port_label(index)}: {security}")
         if 1 < len({each.network for each in self.original.ports}) < len(self.original.ports):
             found.append("Check the order of the ports. Nova does not show all of it if some share a network.")
+        if any(each.old_addresses and not each.found_network for each in self.ports):
+            found.append("It gets new addresses. Only --create-server asks for the old ones.")
         if any(each.groups for each in self.ports):
             found.append("Security groups are found by name. Their rules are not compared.")
         return tuple(found)
@@ -104,7 +112,18 @@ def plan_server(server_set: ServerSet, options: ServerOptions) -> ServerPlan:
         image=options.image or old.image or ("" if server_set.has_boot_volume else "IMAGE"),
         key_name=(old.key_name or "") if options.key_name is None else options.key_name,
         ports=tuple(map(fit_to_any_network, wanted_ports(old, options))),
+        group_warnings=tuple(
+            group_warning(each, "the printed command lacks --hint group=ID") for each in old.server_groups or ()
+        ),
     )
+
+
+def format_group(group: ServerGroup) -> str:
+    return f"{group.name} ({group.policy})" if group.policy else group.name
+
+
+def group_warning(group: ServerGroup, cause: str) -> str:
+    return f"it does not join its server group {format_group(group)}, because {cause}"
 
 
 def unused_map_warnings(server_sets: Sequence[ServerSet], options: ServerOptions) -> Iterator[str]:

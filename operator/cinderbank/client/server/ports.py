@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from cinderbank.backup.server_metadata import AddressPair, Port, ServerDescription
-from cinderbank.openstack.neutron import Network
+from cinderbank.openstack.neutron import Network, Subnet
 from cinderbank.openstack.server_creation import address_pair_option
 
 DEFAULT_GROUP = "default"
@@ -51,6 +51,16 @@ class PlannedPort:
     problem: str = ""
     found_network: Network | None = None
     """None if the port has not been checked against the cloud."""
+    has_foreign_group: bool = False
+    """True if another project shares one of its groups with this one."""
+    old_addresses: tuple[str, ...] = field(default=(), compare=False)
+    """The fixed addresses of its original."""
+    addresses: tuple[str, ...] = ()
+    """Those of them that it asks for; see addresses.py."""
+    subnets: tuple[Subnet, ...] = ()
+    """Those of its network, if that is private."""
+    claimed_id: str = ""
+    """The port in Neutron that has its addresses, once they are claimed."""
 
     def warning(self, text: str, *set_options: str) -> PlannedPort:
         return replace(self, warnings=(*self.warnings, PortWarning(text, set_options)))
@@ -66,13 +76,18 @@ class PlannedPort:
 
 def wanted_ports(server: ServerDescription, options: PortOptions) -> list[PlannedPort]:
     """Return the ports that the backup and the options ask for, in their order."""
-    ports = [_as_stored(each, server, options) for each in server.ports]
+    ports = [replace(_as_stored(each, server, options), old_addresses=_fixed_addresses(each)) for each in server.ports]
     if options.networks:
         ports = _on_networks(ports, [name for name in options.networks if name])
     if options.security_groups:
         groups = _renamed(options.security_groups, {})
         ports = [_with_named_groups(each, groups) for each in ports]
     return [each for each in ports if each.network]
+
+
+def _fixed_addresses(port: Port) -> tuple[str, ...]:
+    """An older backup mixes floating addresses in. No port asks for those, because no subnet of its network has them."""
+    return port.addresses if port.fixed_addresses is None else port.fixed_addresses
 
 
 def _renamed(names: Sequence[str], new_names: Mapping[str, str]) -> tuple[str, ...]:
@@ -205,6 +220,10 @@ def groups_for_nova(ports: Sequence[PlannedPort]) -> tuple[str, ...] | None:
     groups, each port on a network with port security gets `default`."""
     if any(each.address_pairs or each.is_disabled or each.explicit_port_security is not None for each in ports):
         return None
+    if any(each.addresses for each in ports):
+        return None  # only a port can hold an address until its server is built
+    if any(each.has_foreign_group for each in ports):
+        return None  # up to OpenStack 2024.2, Nova accepts such a group, and then fails the build
     if all(map(_is_as_by_default, ports)) and not all(each.groups for each in ports):
         return ()
     distinct = {each.groups for each in ports}

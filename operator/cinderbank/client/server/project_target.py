@@ -28,6 +28,8 @@ from cinderbank.client.server.project_state import (
     ProjectState,
     ServerAction,
     ServerStep,
+    VolumeNeed,
+    is_in_use,
 )
 from cinderbank.client.server.selection import KEEPS_BACKUPS, ServerCatalog, ServerSelection
 from cinderbank.client.server.sets import ServerSet
@@ -46,7 +48,7 @@ class VolumeStep:
     planned: PlannedRestore
     earlier: EarlierWork
     is_last: bool = False
-    """True if only an outdated server has it."""
+    """True if only servers that are left out have it."""
 
     @property
     def is_new(self) -> bool:
@@ -111,7 +113,7 @@ class ProjectTarget:
         self._selection = self.catalog.select(self._site, state.begun, copy_ids)
         if not self._selection.servers and not request.all_volumes:
             raise next(iter(self._selection.errors.values()))
-        steps = [state.step_for(each, creates=request.create_server) for each in self._selection.servers]
+        steps = [state.step_for(each, request) for each in self._selection.servers]
         self._servers = self._compared_with_bank(steps)
         self._members: dict[str, Backup] = {}
         self._users: dict[str, list[ServerStep]] = {}
@@ -137,10 +139,11 @@ class ProjectTarget:
     def is_back(self, restore: PlannedRestore) -> bool:
         """A volume without its VolumeRestore does not count yet. Only a check shows what it needs to be finished."""
         backup = self._members.get(restore.label) or restore.backup
-        return bool(backup and self.state.restore_of(backup.backup_id, is_named=self._is_named(restore.label)))
+        return bool(backup and self.state.restore_of(backup.backup_id, self._need(restore.label)))
 
-    def _is_named(self, label: str) -> bool:
-        return any(each.is_named for each in self._users.get(label, ()))
+    def _need(self, label: str) -> VolumeNeed:
+        member = self._members.get(label)
+        return self.state.need_of(member.volume_id, self._users[label]) if member else VolumeNeed()
 
     def to_plan(self, chosen: Chosen) -> ProjectPlan:
         restores = with_run_commands(
@@ -165,7 +168,7 @@ class ProjectTarget:
         self, site: str, selection: ServerSelection, servers: Sequence[ServerStep]
     ) -> dict[str, ObjectProblem]:
         causes = {f"server {name}": error.message for name, error in selection.errors.items()}
-        causes |= {each.label: each.message for each in servers if each.action is ServerAction.NOT_POSSIBLE}
+        causes |= {each.label: each.message for each in servers if each.is_problem}
         for point in self.catalog.unreadable_volumes(site):
             causes[point.key.volume_id] = f"{point}, may be of a matching server, but {point.problem}"
         return {label: explain_reason(SERVER_NOT_RESTORED, cause) for label, cause in causes.items()}
@@ -182,15 +185,10 @@ class ProjectTarget:
 
     def _member_step(self, restore: PlannedRestore) -> VolumeStep:
         users = self._users[restore.label]
-        earlier = self.state.earlier_work(
-            restore.label,
-            _source_of(restore),
-            is_named=self._is_named(restore.label),
-            sharers=self.state.sharers_of(users[0].server_set),
-        )
+        earlier = self.state.earlier_work(restore.label, _source_of(restore), self._need(restore.label))
         for step in users:
             restore = restore.noting(step.server_set.of_choice)
-        is_last = all(each.action is ServerAction.OUTDATED for each in users)
+        is_last = all(each.is_left_out for each in users)
         return VolumeStep(restore.label, self._members[restore.label].volume_id, restore, earlier, is_last)
 
     def _wanted_members(self, step: ServerStep, servers: Sequence[ServerStep]) -> Sequence[Backup]:
@@ -223,7 +221,7 @@ class ProjectTarget:
         begun = self._begun_singly.get(restore.label)
         if begun and begun != self.catalog.newest_backups.get(backup.volume):
             restore = restore.noting([KEEPS_BACKUPS])
-        earlier = self.state.earlier_work(backup.backup_id, _source_of(restore))
+        earlier = self.state.earlier_work(backup.backup_id, _source_of(restore), VolumeNeed())
         return VolumeStep(backup.backup_id, backup.volume_id, restore, earlier)
 
     def _find_begun_singly(self) -> dict[str, Backup]:
@@ -245,11 +243,10 @@ class ProjectTarget:
             # The option is the remedy for another server, which lacks its root disk. This one would boot a blank system.
             causes.append("--image would replace its own boot disk; repeat this without --image, or name the server")
         if step.action is ServerAction.CREATE:
-            sharers = self.state.sharers_of(step.server_set)
             for each in own:
                 volume = each.earlier.volume
-                if volume and volume.is_attached and sharers.isdisjoint(volume.server_ids):
-                    causes.append(f"its restored volume {volume.id} is in use; detach it, or name the server")
+                if volume and is_in_use(volume) and not self._need(each.backup_id).can_share(volume):
+                    causes.append(f"its restored volume {volume.id} is in use; name the server to get new volumes")
             causes += self.creation_problems(step.server_set)
         if not causes:
             return step
@@ -266,9 +263,19 @@ class ProjectTarget:
             *table.warnings,
             *_earlier_choice_warnings(servers, volumes),
             *self._duplicate_warnings(servers, volumes),
+            *self._passed_over_warnings(volumes),
             *_multi_attach_warnings(servers),
         ]
         return replace(table, warnings=list(dict.fromkeys(warnings)), problems=problems)
+
+    def _passed_over_warnings(self, volumes: Sequence[VolumeStep]) -> Iterator[str]:
+        for step in volumes:
+            earlier_ids = [each.id for each in self.state.passed_over(step.backup_id)]
+            if earlier_ids and step.is_new:
+                yield (
+                    f"backup {step.backup_id} is restored again. This neither uses nor deletes"
+                    f" {format_names(earlier_ids)}, to which a server may have written"
+                )
 
     def _duplicate_warnings(self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep]) -> Iterator[str]:
         restores_by_source = Counter(each.volume_id for each in volumes)
@@ -316,7 +323,8 @@ def _source_of(planned: PlannedRestore) -> SourceVolume:
 def _in_order(
     servers: Sequence[ServerStep], members: Mapping[str, VolumeStep], singles: Sequence[VolumeStep]
 ) -> list[VolumeStep]:
-    """Return each possible restore once: server by server, then the remaining volumes, then the outdated ones."""
+    """Return each possible restore once: server by server, then the remaining volumes, then those of the servers
+    that are left out."""
     found: dict[str, VolumeStep] = {}
     for step in servers:
         if step.needs_volumes:

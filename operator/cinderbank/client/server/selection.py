@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
+from functools import cached_property
 
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.catalog import name_resolution, selector
@@ -43,6 +44,8 @@ class SelectedServer:
     is_named: bool = False
     outdated: str = ""
     """Why the server had probably been deleted before the site's last backups. Empty for a named server."""
+    is_retired: bool = False
+    """True if a later run proves that. Otherwise its backups may only have failed, or run less often."""
     error: CinderbankError | None = None
 
 
@@ -137,7 +140,9 @@ class ServerCatalog:
         found: dict[str, SelectedServer] = {}
         for each in newest_sets:
             if _matches(each.server.name, self._patterns):
-                found[each.server.id] = self._select_match(each, self._why_outdated(each, copy_ids), begun_ids)
+                retired = self._why_retired(each)
+                matched = self._select_match(each, retired or self._why_outdated(each, copy_ids), begun_ids)
+                found[each.server.id] = replace(matched, is_retired=bool(retired))
         for name in self._request.server:
             if name in self._patterns and any(fnmatchcase(each.server.name, name) for each in newest_sets):
                 continue
@@ -225,6 +230,39 @@ class ServerCatalog:
         """Return the other servers, at any site, that have had one of its volumes or a restored copy of one."""
         server = self._namesakes[newest.site, newest.server.id]
         return [each for each in self._namesakes.values() if each.id != server.id and each.origins & server.origins]
+
+    def _why_retired(self, newest: ServerSet) -> str:
+        """Return "" unless a later complete run of the selection that last had the server lacks it."""
+        own = self._sets_of[newest.site, newest.server.id]
+        last_run = next((each.server.run for each in own if each.server.run), None)
+        if last_run is None:
+            return ""
+        for sets in self._complete_runs.get((newest.site, last_run.selection), ()):
+            first = min(sets, key=lambda each: each.rank)
+            # A run with a time in the future may really be older than the server.
+            is_later = first.rank > newest.rank and first.snapshot_at > newest.snapshot_at
+            if is_later and not any(each.last.is_future for each in sets):
+                return (
+                    f"its newest set is of {format_time(newest.snapshot_at)}, and the complete run of"
+                    f" {format_time(first.snapshot_at)} lacks it"
+                )
+        return ""
+
+    @cached_property
+    def _complete_runs(self) -> dict[tuple[str, str], list[list[ServerSet]]]:
+        """By site and selection: the sets of each run that has a set of every server that it was to back up."""
+        sets_by_run: dict[tuple[str, str, str], list[ServerSet]] = defaultdict(list)
+        for own in self._sets_of.values():
+            for each in own:
+                if run := each.server.run:
+                    sets_by_run[each.site, run.selection, run.id].append(each)
+        complete: dict[tuple[str, str], list[list[ServerSet]]] = defaultdict(list)
+        for (site, selection, _), sets in sets_by_run.items():
+            # A policy counts its servers again for each batch.
+            expected = max(each.server.run.server_count for each in sets if each.server.run)
+            if len({each.server.id for each in sets}) >= expected:
+                complete[site, selection].append(sets)
+        return complete
 
     def _why_outdated(self, newest: ServerSet, copy_ids: Collection[str]) -> str:
         server = self._namesakes[newest.site, newest.server.id]

@@ -47,6 +47,8 @@ class ServerSet:
     """The warnings about what was skipped when this set was chosen."""
     lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The metadata of each volume that has a backup in this set, even a damaged one."""
+    peers: Mapping[str, Sequence[ServerDescription]] = field(default_factory=dict)
+    """By the ID of a multi-attach volume: the other servers whose sets have the same backup of it."""
 
     @property
     def site(self) -> str:
@@ -101,6 +103,11 @@ class ServerSet:
     def has_boot_volume(self) -> bool:
         return any(each.boot and each.volume_id == self.members[0].volume_id for each in self.server.volumes)
 
+    def describe_sharing(self) -> Iterator[str]:
+        for volume_id, others in self.peers.items():
+            names = ", ".join(each.name for each in others)
+            yield f"volume {volume_id}, with {names}; its type needs multiattach"
+
     def warnings(self) -> Iterator[str]:
         if self.missing:
             yield f"INCOMPLETE: {self.gap}"
@@ -108,6 +115,8 @@ class ServerSet:
             yield f"its backup excluded {', '.join(excluded)}"
         if self.server.image:
             yield f"its root disk was not a volume, and has no backup in this set; it came from the image {self.server.image}"
+        if self.server.flavor and self.server.flavor.ephemeral_gib:
+            yield f"its ephemeral disks ({self.server.flavor.ephemeral_gib} GiB) have no backup, so their data does not come back"
         volumes = [each for each in self.members if each.volume_id != root_disk_id(self.server.id)]
         if len(volumes) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in volumes):
             yield "its snapshots were not taken together; compare their times"
@@ -395,10 +404,26 @@ def _group_into_sets(backups: Iterable[Backup]) -> Iterator[ServerSet]:
     for key, run in runs.items():
         by_volume = {each.volume_id: each for each in run}
         not_bootable = {each.volume_id for each in run if not each.bootable}
-        for server in _longest_descriptions(descriptions[key]):
+        servers = list(_longest_descriptions(descriptions[key]))
+        shared = _servers_of_shared_volumes(servers)
+        for server in servers:
             present = [by_volume[VolumeId(each.volume_id)] for each in server.volumes if each.volume_id in by_volume]
             if present:
-                yield make_set(server.with_boot_volume(not_bootable), present)
+                found = make_set(server.with_boot_volume(not_bootable), present)
+                own_shared = (each.volume_id for each in found.members if each.volume_id in shared)
+                yield replace(found, peers={each: _others(shared[each], server) for each in own_shared})
+
+
+def _servers_of_shared_volumes(servers: Iterable[ServerDescription]) -> dict[str, list[ServerDescription]]:
+    by_volume: dict[str, list[ServerDescription]] = defaultdict(list)
+    for server in servers:
+        for volume in server.volumes:
+            by_volume[volume.volume_id].append(server)
+    return {volume_id: own for volume_id, own in by_volume.items() if len(own) > 1}
+
+
+def _others(servers: Iterable[ServerDescription], server: ServerDescription) -> list[ServerDescription]:
+    return [each for each in servers if each.id != server.id]
 
 
 def _longest_descriptions(descriptions: Sequence[ServerDescription]) -> Iterable[ServerDescription]:

@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import time
+from copy import deepcopy
 from itertools import count
 from pathlib import Path
 
@@ -213,7 +214,8 @@ def test_a_failed_build_costs_only_its_server(project):
     project.failing_builds = set()
     project.delete(server(project, "db")["id"])
     command(ALL)
-    assert contents(project) == WHOLE
+    # Nothing proves that the failed server has not written to its volume.
+    assert contents(project) == WHOLE | {"volumes": ["db-0", *WHOLE["volumes"]]}
 
 
 @pytest.mark.sweep
@@ -238,9 +240,12 @@ def test_volumes_first_then_servers_and_a_named_one_again(project):
     lose(project)
     code, _, err = ended("restore --server '*' --yes --bank ./bank")
     assert (code, err.count(" server create "), project.servers) == (0, 2, {}), err
-    inspector = project.add("inspector", 0, [{"id": each} for each in project.cloud.things["volumes"]])
+    volumes = project.cloud.things["volumes"]
+    untouched = deepcopy(volumes)
+    inspector = project.add("inspector", 0, [{"id": each} for each in volumes])
     assert "is in use" in command(PLAN, 1)["problems"][0]["message"]
     project.delete(inspector["id"])
+    volumes.update(untouched)
     command(ALL)
     assert contents(project) == WHOLE
     command(f"{ALL} --server db")
@@ -257,12 +262,12 @@ def test_a_deleted_server_gets_only_the_volumes_that_nobody_kept_and_last(nova):
     nova.add("web", 1, [moved], image="")
     back_up(1)
     lose(nova)
-    result = command(ALL)
+    result = command(ALL, 1)
     assert actions(result) == {"web": "Create", "a-old": "Outdated"}
     assert result["servers"][1]["snapshotAt"][:10] in result["servers"][1]["message"]
     *first, last = [each["name"] for each in nova.cloud.things["volumes"].values()]
     assert (sorted(first), last) == (["a-old-1", "a-old-2", "v0", "web-0"], "a-old-0")
-    assert command(ALL)["items"] == [] and contents(nova)["servers"] == ["web"]
+    assert command(f"{ALL} --skip-outdated")["items"] == [] and contents(nova)["servers"] == ["web"]
 
 
 @pytest.mark.sweep
@@ -364,7 +369,14 @@ def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "words", ["v0 --map-flavor a=b", "--server a --map-network a=b --map-network a=c", "--server a --all-pvcs"]
+    "words",
+    [
+        "v0 --map-flavor a=b",
+        "--server a --map-network a=b --map-network a=c",
+        "--server a --all-pvcs",
+        "--server a --start-stopped",
+        "v0 --skip-outdated",
+    ],
 )
 def test_wrong_options_reach_no_cloud(run, cloud, words):
     run(f"restore {words}", 64)

@@ -19,6 +19,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.run_specs import backup_source
+from cinderbank.client.server.named_target import choose_named_sets
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
@@ -101,7 +102,7 @@ def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.Capture
     name = "--x'; $(reboot)"
     members = run(1, name=name, flavor=Flavor(name="a b"), ports=(Port(network="old"),), key_name="ops")
     arguments = ServerRequest(server=["s1"], network=["new"], key_name="")
-    servers = ServerRestore(arguments, members, lambda: pytest.fail("it needs no cloud"))
+    servers = ServerRestore(arguments, choose_named_sets(arguments, members), lambda: pytest.fail("it needs no cloud"))
     restores = [
         {
             "kind": "VolumeRestore",

@@ -63,10 +63,16 @@ class Site:
         return server
 
     def plan(self, server, **options):
-        return self.builder.plan(set_of(server), ServerOptions(**options))
+        """Leaves the old addresses out. They are the subject of test_addresses.py."""
+        ports = tuple(each.model_copy(update={"fixed_addresses": ()}) for each in server.ports)
+        return self.builder.plan(set_of(server.model_copy(update={"ports": ports})), ServerOptions(**options))
 
     def start(self, plan):
-        return self.builder.start(plan, [self.nova.cloud._add("volumes", {"name": "new"})["id"]], self.said.append)
+        volume_id = self.nova.cloud._add("volumes", {"name": "new"})["id"]
+        server_id = self.builder.start(self.builder.claim_addresses(plan), [volume_id], self.said.append)
+        if server_id is None:
+            self.builder.clean_up(plan, self.said.append)
+        return server_id
 
     def finish(self, plan, server_id):
         return self.builder.finish(plan, server_id, self.said.append)
@@ -243,6 +249,7 @@ def test_ports_with_one_mac_address_and_the_same_age_keep_their_groups_and_order
     for port in ports:
         port["created_at"] = ports[0]["created_at"]
     ports[2]["mac_address"] = ports[0]["mac_address"]
+    ports[2]["fixed_ips"] = [{"ip_address": "10.0.0.77"}]
     ports[3]["fixed_ips"] = []
     assert [each.security.groups for each in site.describe(server_id).ports] == [("web",), ("default",), ("db",)]
     assert ports[3]["id"] in caplog.text
@@ -382,6 +389,35 @@ def test_a_name_selects_the_network_of_another_project_only_if_it_is_offered(sit
     is_refused = any("no network 'lan'" in each for each in site.plan(server).problems)
     assert is_refused == (not offer)
     assert site.plan(server, network_map={"lan": network["id"]}).problems == ()
+
+
+def test_a_shared_group_is_set_on_a_port_because_older_nova_does_not_find_it(site):
+    site.neutron.add_group("baseline", project_id=OTHER_PROJECT, shared=True)
+    assert site.nova.wiring(site.create(site.plan(site.lose("wan:baseline")))) == wiring("wan:baseline")
+
+
+@pytest.mark.parametrize(
+    ("policies", "is_lost", "cause"),
+    [
+        (["anti-affinity"], True, ""),
+        ([], True, "this project lacks it"),
+        (["affinity"], True, "this project lacks it"),
+        (["anti-affinity", "anti-affinity"], True, "this project has several"),
+        (["anti-affinity"], False, "the original server still exists"),
+    ],
+)
+def test_a_server_joins_its_server_group_or_the_plan_says_why_not(site, policies, is_lost, cause):
+    original_id = site.add("")
+    site.nova.server_groups = [{"id": "old", "name": "apart", "policies": ["anti-affinity"], "members": [original_id]}]
+    server = site.describe(original_id)
+    if is_lost:
+        site.nova.delete(original_id)
+    groups = [{"id": f"g{n}", "name": "apart", "policies": [each], "members": []} for n, each in enumerate(policies)]
+    site.nova.server_groups = groups
+    plan = site.plan(server)
+    server_id = site.create(plan)
+    assert any(server_id in each["members"] for each in groups) == (not cause)
+    assert [f"apart (anti-affinity), because {cause}" in each for each in plan.warnings] == ([True] if cause else [])
 
 
 def test_a_disabled_port_stays_disabled(site):

@@ -4,24 +4,35 @@ from dataclasses import replace
 
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
+from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.server.plan import RESTORED_FROM_KEY
-from cinderbank.client.server.project_state import ProjectState
+from cinderbank.client.server.project_state import ProjectState, VolumeNeed
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey, ServerFacts, VolumeFacts
-from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, root_disk_id
+from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, UNWRITTEN_AT, root_disk_id
 from cinderbank.runs.intents import UNFINISHED
 from tests.tables import for_each_row
-from tests.unit.client.server.test_selection import DB, catalog
+from tests.unit.client.server.test_selection import DB, catalog, described
 
 UEFI = {"hw_firmware_type": "uefi"}
 SOURCE = SourceVolume(id="db", size_gib=1, bootable=True, image_metadata=UEFI)
-MARKS = {RESTORED_BACKUP_ID: "db@0", RESTORE_UID: "uid"}
+MARKS = {RESTORED_BACKUP_ID: "db@0", RESTORE_UID: "uid", UNWRITTEN_AT: "t1"}
+CREATE = ServerRequest(server=["*"], create_server=True)
 VOLUME = VolumeFacts(
-    id="v", name="db", status="available", size_gib=1, bootable=True, image_metadata=UEFI, metadata=MARKS
+    id="v",
+    name="db",
+    status="available",
+    size_gib=1,
+    bootable=True,
+    image_metadata=UEFI,
+    metadata=MARKS,
+    updated_at="t1",
 )
 [MATCHED] = catalog(DB).select("a").servers
 NAMED = replace(MATCHED, is_named=True)
 OUTDATED = replace(MATCHED, outdated="old")
+[STOPPED] = catalog(described(DB, state="SHUTOFF")).select("a").servers
+PEER = ServerFacts(id="peer", name="peer", project_id="project")
 ORIGINAL = ServerFacts(id="db", name="renamed", project_id="project", status="SHUTOFF")
 
 
@@ -63,17 +74,44 @@ BEGUN = {"runs": [restore("Completed", "this")], "volumes": [VOLUME]}
         "restored from another set": (MATCHED, {"servers": [copy("db/h9")]}, "NotPossible"),
         "no complete set": (replace(MATCHED, error=InvalidSpec("none")), {}, "NotPossible"),
         "outdated": (OUTDATED, {}, "Outdated"),
+        "stopped": (STOPPED, {}, "Stopped"),
+        "stopped, but named": (replace(STOPPED, is_named=True), {}, "Create"),
+        "stopped, and restored since": (STOPPED, {"servers": [copy()]}, "AlreadyRestored"),
         "named": (NAMED, {"servers": [ORIGINAL, copy()]}, "Create"),
         "named, and created before a kill": (NAMED, {"servers": [copy()], **BEGUN}, "AlreadyRestored"),
     }
 )
 def test_the_action_for_a_server(selected, state, expected):
-    assert ProjectState(command="this", **state).step_for(selected, creates=True).action == expected
+    assert ProjectState(command="this", **state).step_for(selected, CREATE).action == expected
+
+
+@for_each_row(
+    {
+        "stopped": (STOPPED, {}, "Stopped", True),
+        "stopped, and accepted": (STOPPED, {"skip_stopped": True}, "Stopped", False),
+        "stopped, and wanted": (STOPPED, {"start_stopped": True}, "Create", False),
+        "stopped, and no server is wanted": (STOPPED, {"create_server": False}, "VolumesOnly", False),
+        "outdated": (OUTDATED, {}, "Outdated", True),
+        "outdated, and accepted": (OUTDATED, {"skip_outdated": True}, "Outdated", False),
+        "outdated, with proof": (replace(OUTDATED, is_retired=True), {}, "Outdated", False),
+    }
+)
+def test_a_server_that_is_left_out_needs_proof_or_an_option(selected, options, action, is_problem):
+    step = ProjectState().step_for(selected, replace(CREATE, **options))
+    assert (step.action, step.is_problem) == (action, is_problem)
 
 
 @for_each_row(
     {
         "marked": ([VOLUME], [], "v"),
+        "attached and detached since": ([volume(updated_at="t2")], [], "new"),
+        "without proof": ([volume(metadata={RESTORED_BACKUP_ID: "db@0"})], [], "new"),
+        "written, beside one that is not": ([volume(id="written", updated_at="t2"), VOLUME], [], "v"),
+        "completed before a kill, and written since": (
+            [volume(updated_at="t2")],
+            [restore("Completed", "this")],
+            "new",
+        ),
         "only the name is the same": ([volume(metadata={})], [], "new"),
         "of another backup": ([volume(metadata={RESTORED_BACKUP_ID: "db@9"})], [], "new"),
         "failed": ([volume(status="error")], [], "new"),
@@ -96,14 +134,33 @@ def test_the_action_for_a_server(selected, state, expected):
     }
 )
 def test_what_stands_in_for_the_restore_of_a_backup(volumes, runs, expected):
-    work = ProjectState(volumes=volumes, runs=runs, command="this").earlier_work("db@0", SOURCE, sharers={"peer"})
+    need = VolumeNeed(is_shared=True, peer_copies=[PEER])
+    work = ProjectState(volumes=volumes, runs=runs, command="this").earlier_work("db@0", SOURCE, need)
     found = (work.run and "continued") or (work.problem and "refused") or (work.volume and work.volume.id)
     assert (found or "new") == expected
 
 
 def test_a_named_server_gets_only_the_volumes_of_its_own_command():
-    assert ProjectState(command="this", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume == VOLUME
-    assert ProjectState(command="next", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume is None
+    assert (
+        ProjectState(command="this", **BEGUN).earlier_work("db@0", SOURCE, VolumeNeed(is_named=True)).volume == VOLUME
+    )
+    assert ProjectState(command="next", **BEGUN).earlier_work("db@0", SOURCE, VolumeNeed(is_named=True)).volume is None
+
+
+@for_each_row(
+    {
+        "its peer has it": (volume(server_ids=("peer",)), "v"),
+        "nobody has used it yet": (VOLUME, "v"),
+        "its peer had it, and is gone": (volume(updated_at="t2"), None),
+        "its own earlier copy has it too": (volume(server_ids=("peer", "twin")), None),
+        "another server has it": (volume(server_ids=("inspector",)), None),
+        "it is the original": (volume(id="db", metadata={}, server_ids=("peer",)), None),
+    }
+)
+def test_the_shared_volume_of_a_named_server(found, expected):
+    need = VolumeNeed(is_named=True, is_shared=True, peer_copies=[PEER], own_copies=[replace(PEER, id="twin")])
+    work = ProjectState(volumes=[found]).earlier_work("db@0", SOURCE, need)
+    assert (work.volume and work.volume.id) == expected and not work.problem
 
 
 def test_the_lost_volumes_of_an_existing_original_are_named():
@@ -111,4 +168,4 @@ def test_the_lost_volumes_of_an_existing_original_are_named():
     members = tuple(replace(MATCHED.server_set.members[0], key=PointKey("a", "b", each)) for each in volume_ids)
     selected = replace(MATCHED, server_set=replace(MATCHED.server_set, members=members))
     state = ProjectState([ORIGINAL], volumes=[volume(id="kept"), volume(id="broken", status="error")])
-    assert state.step_for(selected, creates=True).message.endswith("does not attach them: broken, deleted")
+    assert state.step_for(selected, CREATE).message.endswith("does not attach them: broken, deleted")

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server_metadata import AttachedVolume, Flavor, ServerDescription
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, ServerDescription, ServerRun
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.server.selection import KEEPS_BACKUPS, ServerCatalog
@@ -142,6 +142,43 @@ def test_the_selected_servers(rows, names, expected):
 )
 def test_options_select_the_sets(rows, options, expected):
     assert summary(catalog(rows, **options).select("a")) == expected
+
+
+def of_run(hour, servers, count=None, selection="all", **fields):
+    run = ServerRun(selection=selection, id=f"run{hour}", server_count=count or len(servers.split()))
+    rows = []
+    for each in servers.split():
+        rows += described(backup(each, hour, **fields), run=run)
+    return rows
+
+
+BOTH = of_run(0, "db web")
+
+
+@for_each_row(
+    {
+        "a later complete run lacks it": (BOTH + of_run(48, "web"), True),
+        "also within a day": (BOTH + of_run(1, "web"), True),
+        "also after a single backup": (BOTH + only_volume("db", 1) + of_run(48, "web"), True),
+        "but not before one": (BOTH + of_run(1, "web") + backup("db", 2), False),
+        "that run has skipped a server": (BOTH + of_run(48, "web", count=2), False),
+        "a repeat is no second server": (
+            BOTH
+            + of_run(48, "web", 2)
+            + described(backup("web", 49), run=ServerRun(selection="all", id="run48", server_count=2)),
+            False,
+        ),
+        "a later batch has counted more": (BOTH + of_run(48, "web", 1) + of_run(48, "dns", 3), False),
+        "another selection": (BOTH + of_run(48, "web", selection="web"), False),
+        "another site": (BOTH + of_run(48, "web", site="b"), False),
+        "an earlier run": (of_run(0, "web") + of_run(1, "db web"), False),
+        "a run in the future": (BOTH + of_run(9000, "web"), False),
+        "its backup has no run": (DB + of_run(48, "web"), False),
+    }
+)
+def test_the_proof_that_a_server_was_deleted(rows, expected):
+    [db] = catalog(rows, "db*").select("a").servers
+    assert db.is_retired == expected and (db.outdated or not expected)
 
 
 @pytest.mark.parametrize("name", ["*", "db"])

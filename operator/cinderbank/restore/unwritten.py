@@ -1,0 +1,52 @@
+"""The proof that a restored volume still has exactly the data of its backup.
+
+Cinder changes `updated_at` with each attachment, but not with metadata (docs/adr/0049-warm-standby.md). So the last step
+of a restore copies that time into the metadata, and nobody has attached the volume for as long as the two are equal.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import VolumeFacts, VolumeId
+from cinderbank.lineage import RESTORED_BACKUP_ID, UNWRITTEN_AT
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.steps import Effect, ReconcileContext
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class MarkUnwritten(Effect):
+    """Record the proof. An error does not hold up the restore, because a missing proof costs at most a second one."""
+
+    intent = intents.MARK_UNWRITTEN
+    volume_id: VolumeId
+    updated_at: str
+
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        try:
+            context.cinder.add_metadata(self.volume_id, {UNWRITTEN_AT: self.updated_at})
+        except CinderbankError as error:
+            log.warning("a repeated restore will not reuse volume %s: %s", self.volume_id, error)
+        return intents.mark_done(memory, self.intent)
+
+
+def mark_unwritten(o: RestoreObserved, volume: VolumeFacts) -> MarkUnwritten | None:
+    """Return the step that records the proof. A volume that somebody has attached already gets none."""
+    needs_proof = RESTORED_BACKUP_ID in volume.metadata and UNWRITTEN_AT not in volume.metadata
+    if not needs_proof or not _is_idle(volume) or intents.is_done(o.memory, MarkUnwritten.intent):
+        return None
+    return MarkUnwritten(volume.id, volume.updated_at)
+
+
+def is_unwritten(volume: VolumeFacts) -> bool:
+    """Return True if nobody has attached the volume since its restore. False without proof."""
+    return _is_idle(volume) and volume.metadata.get(UNWRITTEN_AT) == volume.updated_at
+
+
+def _is_idle(volume: VolumeFacts) -> bool:
+    return volume.status == "available" and not volume.is_attached and bool(volume.updated_at)
