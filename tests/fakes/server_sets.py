@@ -3,11 +3,13 @@
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.server.sets import choose_among_sets, make_set, matching_sets
 from cinderbank.facts import PointKey
+from cinderbank.lineage import root_disk_id
 from tests.fakes.clock import START
 
 
 def set_of(server):
-    return make_set(server, [Backup(key=PointKey("a", f"of-{it}", it), at=START) for it in server.needed_volume_ids])
+    volume_ids = server.needed_volume_ids or [root_disk_id(server.id)]  # a set has at least one backup
+    return make_set(server, [Backup(key=PointKey("a", f"of-{it}", it), at=START) for it in volume_ids])
 
 
 def choose_server_set(backups, name, wanted, *, incomplete=False, among=()):

@@ -13,6 +13,7 @@ from tests.unit.cli.restore.test_project import actions, back_up, command, conte
 
 SERVERS = "--server '*'"
 RESTORE = f"restore {SERVERS} --create-server --yes"
+PLAN = RESTORE.replace("--yes", "--dry-run")
 
 
 @pytest.fixture
@@ -85,7 +86,7 @@ def test_a_server_with_an_older_backup_is_left_out_silently_only_with_proof(nova
     nova.delete(deleted["id"])
     back_up(1, "--server '[dw]*'")
     lose(nova)
-    plan = command(f"{RESTORE} --dry-run", 1)
+    plan = command(PLAN, 1)
     assert actions(plan) == {"web": "Create", "archive": "Outdated", "deleted": "Outdated"}
     [problem] = plan["problems"]
     assert "archive" in problem["name"] and "--skip-outdated" in problem["message"]
@@ -101,7 +102,7 @@ def test_a_repeat_neither_boots_from_a_written_volume_nor_deletes_it(nova):
     command(RESTORE)
     [written_id] = volume_ids(nova, "db")
     nova.delete(server(nova, "db")["id"])
-    assert written_id in str(command(f"{RESTORE} --dry-run")["warnings"])
+    assert written_id in str(command(PLAN)["warnings"])
     command(RESTORE)
     assert written_id not in volume_ids(nova, "db") and written_id in nova.cloud.things["volumes"]
 
