@@ -2,10 +2,14 @@
 
 import json
 from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
 from itertools import count
+from unittest.mock import patch
 
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
 from cinderbank.kube.paths import object_path
+from tests.fakes.cloud import Snapshot
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.small_cloud import RestoringCloud
 from tests.life import root_disks
@@ -64,6 +68,15 @@ def _assert_whole(site, nova):
     assert COMMAND_ANNOTATION not in str(site.all("VolumeRestore"))
 
 
+def _snapshots_dated_ahead(offset):
+    facts = Snapshot.facts
+    return patch.object(Snapshot, "facts", lambda it: replace(facts(it), created_at=it.created_at + offset))
+
+
+def _backup_ids(site):
+    return {each["status"]["backupID"] for each in site.all("VolumeBackup")}
+
+
 def _delete_restores(site):
     for each in site.all("VolumeRestore"):
         site.kube.delete(object_path("VolumeRestore", "team", each["metadata"]["name"]), each["metadata"]["uid"])
@@ -87,6 +100,20 @@ def a_repeat_needs_no_volume_restores(site):
         _delete_restores(site)
         assert "AlreadyRestored" in _cli(site, ALL)
         _assert_whole(site, nova)
+
+
+def a_set_from_the_future_does_not_displace_a_later_one(site):
+    earlier_ids = _backup_ids(site)
+    with _snapshots_dated_ahead(timedelta(days=31)):
+        _run(site)
+    wrong_ids = _backup_ids(site) - earlier_ids
+    _run(site)
+    later_ids = _backup_ids(site) - earlier_ids - wrong_ids
+    with _new_project(site):
+        for selection in ("web", "w*"):
+            plan = json.loads(site.command("restore", "--server", selection, "--dry-run", "-o", "json").out)
+            assert len(later_ids.intersection(each["backupID"] for each in plan["plan"])) == 2
+            assert "its time is in the future" in str(plan["warnings"])
 
 
 def a_kill_at_any_request_leaves_exactly_the_project(site):
