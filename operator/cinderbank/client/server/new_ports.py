@@ -48,7 +48,7 @@ class NewPorts:
             if each.name == plan.port_name(index) and each.settings == wanted and each.addresses >= {*port.addresses}:
                 return each
         for each in unused:
-            if not each.addresses.isdisjoint(port.addresses):
+            if each.settings.network_id == wanted.network_id and not each.addresses.isdisjoint(port.addresses):
                 # An earlier command with other options has claimed the address for this server.
                 self._neutron.delete_port(each.id)
         for fixed_ips in address_requests(port):

@@ -136,6 +136,16 @@ def test_the_port_of_a_deleted_copy_serves_the_next_but_that_of_a_living_one_doe
     assert site.addresses(*site.build(lost)) == ["10.0.0.1"] and len(site.neutron.ports) == 2
 
 
+def test_two_ports_keep_the_same_address_on_two_networks(site):
+    site.neutron.add_network("wan", "10.0.0.0/24")
+    lost = site.lose("db", "10.0.0.9")
+    [port] = lost.server.ports
+    [result] = site.build(
+        set_of(lost.server.model_copy(update={"ports": (port, port.model_copy(update={"network": "wan"}))}))
+    )
+    assert [each["fixed_ips"] for each in site.nova.ports_of(result.server_id)] == [[{"ip_address": "10.0.0.9"}]] * 2
+
+
 def test_a_claim_with_other_options_gives_its_address_up(site):
     lost = site.lose("db", "10.0.0.9")
     site.neutron.add_group("web")
