@@ -54,7 +54,13 @@ def restorable_points(intact: Iterable[BankedBackup]) -> RestorablePoints:
     points = {each.volume_id: RestorablePoint(time_of[each.backup_id]) for each in newest}
     if not grouped:
         return points
-    choice = choose_backups(histories_among(grouped, [each.backup for each in backups]))
+    all_backups = [each.backup for each in backups]
+    choice = choose_backups(histories_among(grouped, all_backups))
+    if any(not each.run.group for each in choice.backups.values()):
+        # A group may have gone back to before it was formed. That takes other PVCs along.
+        grouped = by_pvc
+        choice = choose_backups(histories_among(grouped, all_backups))
+        points.clear()
     limits: dict[str, datetime] = {}
     for held in choice.held_back:
         if held.needs_consent and held.names[0] in choice.backups:

@@ -196,8 +196,10 @@ class Invariants:
         return {each for each in self._verdicts() if not self._is_recent(self._newest_for(each))}
 
     def _verdicts_that_the_runbook_misses(self):
-        recovery = self.runbook.recover()
-        return {each for each in self._verdicts() if not self._is_recent(self._recovered_at(each, recovery))}
+        def missed_by(recovery):
+            return {each for each in self._verdicts() if not self._is_recent(self._recovered_at(each, recovery))}
+
+        return missed_by(self.runbook.recover()) and missed_by(self.runbook.recover(afresh=True))
 
     def _explain_recovery(self, verdict):
         recovery = self.runbook.recover()

@@ -38,12 +38,15 @@ class Runbook:
         self.site = site
         self.rot = rot
         self._inputs = None
+        self._at = None
         self._recovery = None
 
-    def recover(self):
-        """Returns what a failover at this moment would restore, if the excused damage had not happened."""
+    def recover(self, *, afresh=False):
+        """Returns what a failover at this moment would restore, if the excused damage had not happened. An earlier
+        result is reused while the bank is unchanged. But --same-run also depends on the time, so `afresh` runs it now."""
         inputs = self.site.stores[MAIN_BUCKET].objects | self.rot.excused(), self.site.manifests()
-        if inputs != self._inputs:
+        if inputs != self._inputs or (afresh and self._at != self.site.clock.seconds):
+            self._at = self.site.clock.seconds
             self._inputs = inputs
             self._recovery = Recovery(**in_fork(partial(in_one_thread, _fail_over, self.site, *inputs)))
         return self._recovery

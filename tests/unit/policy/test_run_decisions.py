@@ -9,6 +9,7 @@ from itertools import chain
 
 import pytest
 
+from cinderbank.bank.catalog import run_choice
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.policy import consistency_groups
 from cinderbank.policy.consistency_groups import GroupKind
@@ -25,17 +26,19 @@ def compare(lines):
     for seed, line in enumerate(lines):
         history = History(seed)
         kept = kept_backups(history)
-        with without_the_rule_for_runs_taken_together():
+        with without_later_rules():
             assert kept >= kept_backups(history), f"seed {seed}"
             compare_history(history, json.loads(line), seed)
 
 
 @contextmanager
-def without_the_rule_for_runs_taken_together():
-    """The release has recorded only hashes, which cannot show that this later rule merely adds to what is kept."""
+def without_later_rules():
+    """The release has recorded only hashes, which cannot show that one later rule merely adds to what is kept, and
+    that another only takes the unseen members of a group along."""
     applicable = consistency_groups._applicable_kinds
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(consistency_groups, "_applicable_kinds", lambda it: applicable(it) - {GroupKind.TOGETHER})
+        patch.setattr(run_choice, "_unseen_members", lambda *_: {})
         yield
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
@@ -140,9 +140,14 @@ def _decide(histories: Histories, groups: Mapping[str, set[Hashable]], mode: Run
     # Groups that share a volume are decided as one, because that volume can get only one backup.
     for names in _connected_names(groups):
         decisions += _choose_for_group(_only(names, histories))
+    ungrouped = {name: history for name, history in histories.items() if not groups[name]}
+    for position, decision in enumerate(decisions):
+        if unseen := _unseen_members(decision, ungrouped):
+            volumes = {**decision.volumes, **_only(unseen, histories)}
+            decisions[position] = replace(decision, volumes=volumes, run={**decision.run, **unseen})
+            ungrouped = {name: history for name, history in ungrouped.items() if name not in unseen}
     if mode is RunChoiceMode.SAME_RUN:
-        ungrouped = [name for name in histories if not groups[name]]
-        decisions += _choose_same_run(_only(ungrouped, histories))
+        decisions += _choose_same_run(ungrouped)
     return decisions
 
 
@@ -218,6 +223,26 @@ def _choose_for_group(group: Histories) -> list[_Decision]:
         _Decision(_only(joined, group), run={}, joined_group=group),
         _Decision(_only(others, group), _newest_common_run(_only(others, safe)), is_group=True),
     ]
+
+
+def _unseen_members(decision: _Decision, ungrouped: Histories) -> _RunBackups:
+    """Return the backups of the volumes that must go back with a group whose run is from before it was formed.
+
+    A member that has failed in every run of the group has no backup that names the group. So each volume of the chosen
+    run counts as a member, unless one of the group's runs has backed it up outside the group."""
+    chosen = next(iter(decision.run.values()), None)
+    if chosen is None or chosen.run.group:
+        return {}
+    grouped = [each for each in _all_backups(decision.volumes) if each.run.group]
+    if not grouped or chosen.at > min(each.at for each in grouped):
+        return {}  # a later run outside the group, which is trusted
+    runs_of_group = set(map(_run_with_repeats, grouped))
+    unseen = {}
+    for name, history in ungrouped.items():
+        in_run = next((each for each in history if each.run_key == chosen.run_key), None)
+        if in_run and runs_of_group.isdisjoint(map(_run_with_repeats, history)):
+            unseen[name] = in_run
+    return unseen
 
 
 def _safe_backups(group: Histories) -> Histories:

@@ -57,14 +57,15 @@ class RunChecker(ABC):
             return self._check_runs([*recent, *unread])
         return history
 
-    def group_members(self, history: Iterable[Backup]) -> Iterator[Backup]:
+    def possible_members(self, history: Sequence[Backup]) -> Iterator[Backup]:
         """Yield the backups that `history` has found in the runs of the volume's groups, back to the last complete one.
-        Reads nothing more."""
+        If there is none, a member may be known only from an earlier run. Reads nothing more."""
+        last_complete = next((each for each in history if each.run.group and each.run.is_complete), None)
         for backup in history:
-            if backup.run.group:
+            if backup.run.group or last_complete is None:
                 yield from self._runs.get((backup.run.unit, backup.run.server_volumes), ())
-                if backup.run.is_complete:
-                    return
+            if backup is last_complete:
+                return
 
     def _read_one_by_one(self, keys: Iterable[PointKey]) -> Iterator[Backup]:
         for key in keys:

@@ -85,8 +85,8 @@ class VolumeHistory:
     newest: Backup
     backups: tuple[Backup, ...]
     """The newest and those before it, each with the state of its run."""
-    group_members: tuple[Backup, ...]
-    """The backups in the runs of its consistency groups, back to the last complete one."""
+    possible_members: tuple[Backup, ...]
+    """Backups of the other volumes that may be in its consistency group."""
 
     def to_selection(self) -> SelectedBackup:
         return replace(self.selected, history=tuple(each.to_history_entry() for each in self.backups))
@@ -536,7 +536,7 @@ class BackupSearch:
         wanted_at = min(self.now, self.selector.as_of or self.now)
         reader = HistoryReader(cache(list_site), read_usable, wanted_at)
         backups = reader.history(chain([point.key], older))
-        return VolumeHistory(chosen, point, backups, tuple(reader.group_members(backups)))
+        return VolumeHistory(chosen, point, backups, tuple(reader.possible_members(backups)))
 
     def _backups_before(self, chosen: Backup) -> Iterator[Backup]:
         """Yield the earlier matches of the chosen volume, then those that the selector found before its restore."""

@@ -6,7 +6,7 @@ Each PVC has its own VolumeRestore, and they may be created minutes apart. So ea
 |---|---|
 | One has just got a backup. | its backup of that run |
 | All are Pending, or do not exist yet. | what `restore --all-pvcs` would give it |
-| Some are live, so no run fits them. | the newest run that the Pending ones share; alone, its newest backup |
+| Some are live, so no run fits them. | what `restore --pvc` of the Pending ones would give it: alone, its newest backup |
 
 If there is no such backup, its restore fails, and the PVC stays Pending.
 """
@@ -19,11 +19,18 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from cinderbank.api.view import EPOCH, AnyKind, VolumeRestore
-from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.api.view import EPOCH, AnyKind, VolumeRestore, or_empty, raw_json
+from cinderbank.api.volume_restore import BankSource, VolumeRestoreSpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.backup import Backup
-from cinderbank.bank.catalog.run_choice import NO_COMMON_RUN, RunChoice, RunChoiceMode, choose_backups, last_snapshot_at
+from cinderbank.bank.catalog.run_choice import (
+    NO_COMMON_RUN,
+    Histories,
+    RunChoice,
+    RunChoiceMode,
+    choose_backups,
+    last_snapshot_at,
+)
 from cinderbank.bank.catalog.search import VolumeHistory
 from cinderbank.bank.catalog.selector import NEWER_SKIPPED, limit_warnings
 from cinderbank.errors import format_names
@@ -39,6 +46,8 @@ from cinderbank.time_format import format_time
 
 _LIVE_AFTER = timedelta(hours=1)
 """A PVC that was restored so long before another is created has gone on without it. A StatefulSet needs only minutes."""
+_MAX_NAMES_CHARACTERS = 450
+"""An Event has space for only 1,024 characters. In a larger group, the command of each PVC restores only that one."""
 
 
 @dataclass
@@ -69,23 +78,43 @@ class GroupBank:
             return own
         if not choose_backups({self.name: own.backups} if own.backups else {}).groups:
             return own.to_selection()
-        members = self._other_members(own)
-        others = self._read_others(members, own.newest)
-        if others.restored:
-            return self._join(own, others, selector)
+        candidates = self._candidates(own)
+        others = self._read_others(candidates, own.newest, selector)
+        is_known_group = any(each.run.group and each.run.is_complete for each in own.backups)
+        if is_known_group and (joined := self._join(own, others.restored)):
+            return joined  # the usual case for all but the first PVC, which saves a search for each member
+        histories = self._read_histories(own, candidates, selector)
+        choice = choose_backups(histories)
+        members = self._members_in(choice)
+        pending = [self.name, *(name for name in others.pending if name in members)]
+        if restored := {name: each for name, each in others.restored.items() if name in members}:
+            if joined := self._join(own, restored):
+                return joined
+            cause = f"it has no usable backup in the run from which {format_names(restored)} of its group is restored"
+            return self._refusal(cause, pending, {}, selector)
+        if any(name in members for name in others.live):
+            mode = RunChoiceMode.GROUPS if len(pending) > 1 else RunChoiceMode.MIXED
+            choice = choose_backups({name: histories[name] for name in pending}, mode)
+        return self._to_selection(own, choice, selector)
+
+    def _candidates(self, own: VolumeHistory) -> list[str]:
+        pvcs = {each.claim for each in own.possible_members if each.claim}
+        return sorted(name for namespace, name in pvcs if namespace == self.namespace and name != self.name)
+
+    def _read_histories(self, own: VolumeHistory, names: Sequence[str], selector: BackupSelector) -> Histories:
         histories = {self.name: own.backups}
-        for name in others.pending if others.live else members:
+        for name in names:
             found = self.bank.history(replace(selector, tags={**selector.tags, PVC_NAME_TAG: name}))
             if not isinstance(found, SelectionFailure) and found.backups:  # its own restore reports a failure
                 histories[name] = found.backups
-        choice = choose_backups(histories, RunChoiceMode.ONE_RUN if others.live else RunChoiceMode.GROUPS)
-        return self._to_selection(own, choice, selector)
+        return histories
 
-    def _other_members(self, own: VolumeHistory) -> list[str]:
-        pvcs = {each.claim for each in own.group_members if each.claim}
-        return sorted(name for namespace, name in pvcs if namespace == self.namespace and name != self.name)
+    def _members_in(self, choice: RunChoice) -> Sequence[str]:
+        """Return the PVCs that are chosen together with this one. None if it has left its group."""
+        decided = (*choice.groups, *(each.names for each in choice.held_back))
+        return next((names for names in decided if self.name in names), ())
 
-    def _read_others(self, members: Sequence[str], newest: Backup) -> _OtherPvcs:
+    def _read_others(self, members: Sequence[str], newest: Backup, selector: BackupSelector) -> _OtherPvcs:
         # The restores are read before the PVCs: if one has completed, its PVC is seen with its volume.
         restores = [*map(VolumeRestore, self.api.list_all(kind_path(VOLUME_RESTORE, self.namespace)))]
         listed = self.api.list_all(pvc_path(self.namespace))
@@ -96,7 +125,7 @@ class GroupBank:
         for name in members:
             volume = value_at(pvcs.get(name), "spec.volumeName") or ""
             restore = _find_restore(restores, name, volume)
-            if restore and not _has_gone_on(restore, created_at, last_backup_here_at):
+            if restore and _is_for(restore, selector) and not _has_gone_on(restore, created_at, last_backup_here_at):
                 others.restored[name] = restore
             elif volume:
                 others.live.append(name)
@@ -104,39 +133,28 @@ class GroupBank:
                 others.pending.append(name)
         return others
 
-    def _join(self, own: VolumeHistory, others: _OtherPvcs, selector: BackupSelector) -> Selection:
-        """The others have their run, even if the bank has got a newer one since."""
+    def _join(self, own: VolumeHistory, restored: Mapping[str, VolumeRestore]) -> Selection | None:
+        """Return the PVC's backup in the run that other members have got, even if the bank has a newer one by now."""
         histories: dict[str, Sequence[Backup]] = {self.name: own.backups}
-        for name, restore in others.restored.items():
+        for name, restore in restored.items():
             resolved = required(restore.status.resolved)
-            if about := self.bank.find(BackupId(resolved.backup_id), resolved.site):
-                histories[name] = [Backup.of(about)]
-        choice = choose_backups(histories, RunChoiceMode.ONE_RUN)
-        if choice.backups and others.restored.keys() <= histories.keys():
-            return self._to_selection(own, choice, selector)
-        message = (
-            f"the PVC has no usable backup in the run from which {format_names(others.restored)} of its consistency"
-            " group is restored"
+            about = self.bank.find(BackupId(resolved.backup_id), resolved.site)
+            if about is None:
+                return None  # it was deleted, so its run is unknown
+            histories[name] = [Backup.of(about)]
+        if not restored or (chosen := choose_backups(histories, RunChoiceMode.ONE_RUN).backups.get(self.name)) is None:
+            return None
+        reason = (
+            f"{format_names(restored)} of its consistency group is restored from the run of {format_time(chosen.at)}"
         )
-        return self._refusal(message, [self.name, *others.pending], {}, selector)
+        return _select(own, chosen, f"the newer {own.newest}, is skipped: {reason}")
 
     def _to_selection(self, own: VolumeHistory, choice: RunChoice, selector: BackupSelector) -> Selection:
         held = next((each for each in choice.held_back if self.name in each.names), None)
         if held and held.needs_consent:
             run = {name: choice.backups[name] for name in held.names if name in choice.backups}
             return self._refusal(held.message, held.names, run, selector)
-        chosen = choice.backups[self.name]
-        newest = own.to_selection()
-        if held is None or chosen.key == own.newest.key:
-            return newest
-        return replace(
-            newest,
-            backup_id=chosen.backup_id,
-            site=chosen.site,
-            snapshot_at=chosen.at,
-            message=f"{chosen}, is of the run that its consistency group gets",
-            warnings=limit_warnings([RunWarning(NEWER_SKIPPED, held.message), *newest.warnings]),
-        )
+        return _select(own, choice.backups[self.name], held.message if held else "")
 
     def _refusal(
         self, cause: str, names: Sequence[str], old_run: Mapping[str, Backup], selector: BackupSelector
@@ -147,7 +165,6 @@ class GroupBank:
         if old_run:
             at = last_snapshot_at(old_run.values())
             message += f". For the run of {format_time(at)}, use --as-of={at.isoformat()} instead of --mixed-runs"
-        # The command comes first, because an Event has space for only 1,024 characters.
         return SelectionFailure(NO_COMMON_RUN, f"{message}. The cause: {cause}")
 
     def _command(self, names: Sequence[str], selector: BackupSelector, *options: str) -> str:
@@ -157,7 +174,32 @@ class GroupBank:
             words.append(f"--site={selector.site}")
         words += [f"--map-type={old}={new}" for old, new in self.spec.mappings.volume_type.items()]
         words += [f"--map-zone={old}={new}" for old, new in self.spec.mappings.availability_zone.items()]
-        return shlex.join([*words, *(f"--pvc={name}" for name in sorted(names)), *options])
+        pvcs = [f"--pvc={name}" for name in sorted(names)]
+        if len(" ".join(pvcs)) > _MAX_NAMES_CHARACTERS:
+            pvcs = [f"--pvc={self.name}"]
+        return shlex.join([*words, *pvcs, *options])
+
+
+def _select(own: VolumeHistory, chosen: Backup, why_not_newest: str) -> Selection:
+    newest = own.to_selection()
+    if chosen.key == own.newest.key:
+        return newest
+    return replace(
+        newest,
+        backup_id=chosen.backup_id,
+        site=chosen.site,
+        snapshot_at=chosen.at,
+        message=f"{chosen}, is of the run that its consistency group gets",
+        warnings=limit_warnings([RunWarning(NEWER_SKIPPED, why_not_newest), *newest.warnings]),
+    )
+
+
+def _is_for(restore: VolumeRestore, selector: BackupSelector) -> bool:
+    """Return False if the policy has asked for another time or site since that restore. Its run is then unwanted."""
+    asked = or_empty(restore.spec.source.bank, BankSource).selector
+    if not raw_json(asked):
+        return True  # a command has named its backup
+    return (required(asked).as_of, required(asked).site) == (selector.as_of, selector.site)
 
 
 def _find_restore(restores: Sequence[VolumeRestore], pvc: str, volume: str) -> VolumeRestore | None:

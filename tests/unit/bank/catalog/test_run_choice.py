@@ -102,6 +102,7 @@ PARTIAL = {lineage.CONSISTENT_TAG: "false", lineage.TOGETHER_TAG: "false", linea
 CINDER_GROUP = {lineage.GROUP_TAG: "g"}
 # The bank, what the requested volumes get, and what they get with --same-run if that differs.
 CASES = {
+    "a member has failed since the hooks were added": (run(1, "ab") + run(2, "b") + hooks(3, "a"), "a1 b1"),
     "a complete run": (days(hooks, 1, 2, "ab"), "a2 b2"),
     "half a run": (hooks(1, "ab") + hooks(2, "a"), "a1 b1"),
     "two runs back": (hooks(1, "ab") + days(hooks, 2, 3, "a"), "a1 b1"),
