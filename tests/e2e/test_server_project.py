@@ -203,7 +203,7 @@ def test_each_disk_has_one_backup_and_the_check_knows_its_age(original):
 def test_a_killed_restore_is_repeated_and_leaves_exactly_the_project(original, at_b):
     before = resources(at_b)
     neutron = at_b.connection.network
-    # The first address is claimed when the volumes are restored, and before any server exists.
+    # The first address is reserved when the volumes are restored, and before any server exists.
     at_b.kill_when(RESTORE, lambda: any(each.description for each in neutron.ports()))
     print(f"killed with the servers {server_names(at_b)} and ports of {[each.device_id for each in neutron.ports()]}")
     said = at_b.run(RESTORE, code=1)

@@ -3,6 +3,7 @@
 import json
 import threading
 from datetime import datetime, timedelta
+from itertools import count
 from urllib.parse import unquote
 from uuid import uuid4
 
@@ -18,9 +19,12 @@ def _refusal(status, message):
     return Answer(status, {"computeFault": {"code": status, "message": message}})
 
 
+_SECONDS = count(1)
+
+
 def _set_status(volume, status):
     """Cinder's clock has moved on by then."""
-    updated_at = datetime.fromisoformat(volume.get("updated_at") or volume["created_at"]) + timedelta(seconds=1)
+    updated_at = datetime.fromisoformat(volume["created_at"]) + timedelta(seconds=next(_SECONDS))
     volume |= {"status": status, "updated_at": updated_at.isoformat()}
 
 

@@ -121,8 +121,8 @@ def build_servers(
     stopped: Sequence[ServerSet] = (),
     postponed: Sequence[ServerSet] = (),
 ) -> list[BuildResult]:
-    """Claim the addresses of all servers, request them all, and then wait for them, so that one that fails or hangs
-    does not hold up the others. The addresses of `stopped` servers stay claimed for them. Those of `postponed` ones,
+    """Reserve the addresses of all servers, request them all, and then wait for them, so that one that fails or hangs
+    does not hold up the others. The addresses of `stopped` servers stay reserved for them. Those of `postponed` ones,
     which a repeat may create, are only held until the others are built."""
     if not orders and not stopped:
         return []
@@ -133,10 +133,10 @@ def build_servers(
             plans = []
             for order in orders:
                 plan = builder.plan(order.server_set, options)  # again, as hours may have passed
-                plans.append(plan if order.started_id else builder.claim_addresses(plan))
+                plans.append(plan if order.started_id else builder.reserve_addresses(plan))
             for each in stopped:
-                _report_claims(builder.claim_addresses(builder.plan(each, options)))
-            held = [builder.claim_addresses(builder.plan(each, options)) for each in postponed]
+                _report_reserved(builder.reserve_addresses(builder.plan(each, options)))
+            held = [builder.reserve_addresses(builder.plan(each, options)) for each in postponed]
             for order, plan, result in zip(orders, plans, results, strict=True):
                 result.server_id = order.started_id or builder.start(plan, order.volume_ids, result.say)
             for plan, result in zip(plans, results, strict=True):
@@ -154,8 +154,8 @@ def build_servers(
     return results
 
 
-def _report_claims(plan: ServerPlan) -> None:
-    if port_ids := [each.claimed_id for each in plan.ports if each.claimed_id]:
+def _report_reserved(plan: ServerPlan) -> None:
+    if port_ids := [each.reserved_id for each in plan.ports if each.reserved_id]:
         say_verbatim(
             f"Server {plan.original.name} is not created. These ports keep its addresses: {', '.join(port_ids)}"
         )

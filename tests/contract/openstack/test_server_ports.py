@@ -204,7 +204,7 @@ def test_a_server_is_described_and_created_again(project):
 
     builder = ServerBuilder(project.connection)
     plan = builder.plan(set_of(before), ServerOptions())
-    server_id = builder.start(builder.claim_addresses(plan), [], print)
+    server_id = builder.start(builder.reserve_addresses(plan), [], print)
     assert [each.id for each in project.nova.servers() if is_restored_from(each, before)] == [server_id]
     assert builder.finish(plan, server_id, print)
 

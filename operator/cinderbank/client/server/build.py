@@ -1,4 +1,4 @@
-"""Checks the plan of a server against the cloud, claims its addresses, and creates it.
+"""Checks the plan of a server against the cloud, reserves its addresses, and creates it.
 
 The command may be killed at any request, so the request that creates a server also marks it with its set. new_ports.py
 does the same for its ports.
@@ -148,7 +148,7 @@ class ServerBuilder:
                 self._creator.require_key_pair(plan.key_name)
         return problems
 
-    def claim_addresses(self, plan: ServerPlan) -> ServerPlan:
+    def reserve_addresses(self, plan: ServerPlan) -> ServerPlan:
         """Create the ports that get old addresses, and return the plan with them. Call it for all servers before the
         first `start`, in which Neutron may give any free address to another port."""
         ports = list(plan.ports)
@@ -157,15 +157,15 @@ class ServerBuilder:
             for index, port in enumerate(plan.ports):
                 if not port.addresses:
                     continue
-                claimed = self._ports.claim(plan, index)
-                ports[index] = replace(port, claimed_id=claimed.id) if claimed else replace(port, addresses=())
+                reserved = self._ports.reserve(plan, index)
+                ports[index] = replace(port, reserved_id=reserved.id) if reserved else replace(port, addresses=())
         except CinderbankError as error:
             problems = tuple(dict.fromkeys((*problems, error.message)))
         return replace(plan, ports=tuple(ports), problems=problems)
 
     def start(self, plan: ServerPlan, volume_ids: Sequence[str], say: Say) -> str | None:
         """Create the remaining ports and request the server. Return its ID without waiting, or None after a failure.
-        `plan` is the result of `claim_addresses`. After a failure, call `clean_up` once all servers have started."""
+        `plan` is the result of `reserve_addresses`. After a failure, call `clean_up` once all servers have started."""
         name = plan.original.name
         if plan.problems:
             say(f"Server {name} is not created: {'; '.join(plan.problems)}")

@@ -39,7 +39,7 @@ class NewPorts:
         self._nova = nova
         self._neutron = neutron
 
-    def claim(self, plan: ServerPlan, index: int) -> PortFacts | None:
+    def reserve(self, plan: ServerPlan, index: int) -> PortFacts | None:
         """Return a port with the planned addresses, or with one of them. None if Neutron refuses them all."""
         port = plan.ports[index]
         wanted = self._settings(plan, index)
@@ -49,7 +49,7 @@ class NewPorts:
                 return each
         for each in unused:
             if each.settings.network_id == wanted.network_id and not each.addresses.isdisjoint(port.addresses):
-                # An earlier command with other options has claimed the address for this server.
+                # An earlier command with other options has reserved the address for this server.
                 self._neutron.delete_port(each.id)
         for fixed_ips in address_requests(port):
             # The address has been taken since the plan, is reserved, or a policy or an access rule forbids this.
@@ -59,14 +59,14 @@ class NewPorts:
         return None
 
     def provide(self, plan: ServerPlan) -> list[str]:
-        """Return the IDs of all ports, unless Nova can create them. Those without a claim get any address."""
+        """Return the IDs of all ports, unless Nova can create them. Those without a reserved address get any address."""
         if not plan.server.ports:
             return []
         unused = self.unused(plan)
         port_ids = []
         for index, port in enumerate(plan.ports):
-            if port.claimed_id:
-                port_ids.append(port.claimed_id)
+            if port.reserved_id:
+                port_ids.append(port.reserved_id)
                 continue
             wanted = self._settings(plan, index)
             found = next((it for it in unused if it.name == plan.port_name(index) and it.settings == wanted), None)

@@ -59,8 +59,8 @@ class PlannedPort:
     """Those of them that it asks for; see addresses.py."""
     subnets: tuple[Subnet, ...] = ()
     """Those of its network, if that is private."""
-    claimed_id: str = ""
-    """The port in Neutron that has its addresses, once they are claimed."""
+    reserved_id: str = ""
+    """The port in Neutron that has its addresses, once they are reserved."""
 
     def warning(self, text: str, *set_options: str) -> PlannedPort:
         return replace(self, warnings=(*self.warnings, PortWarning(text, set_options)))

@@ -212,7 +212,7 @@ class ProjectState:
         # Any other copy may have what a guest has written in a rehearsal, or in production. It stays as it is.
         return EarlierWork()
 
-    def passed_over(self, backup_id: str) -> list[VolumeFacts]:
+    def maybe_written(self, backup_id: str) -> list[VolumeFacts]:
         """Return the volumes from this backup that may have been written since."""
         return [each for each in self._marked_volumes.get(backup_id, ()) if not is_unwritten(each)]
 

@@ -263,14 +263,14 @@ class ProjectTarget:
             *table.warnings,
             *_earlier_choice_warnings(servers, volumes),
             *self._duplicate_warnings(servers, volumes),
-            *self._passed_over_warnings(volumes),
+            *self._maybe_written_warnings(volumes),
             *_multi_attach_warnings(servers),
         ]
         return replace(table, warnings=list(dict.fromkeys(warnings)), problems=problems)
 
-    def _passed_over_warnings(self, volumes: Sequence[VolumeStep]) -> Iterator[str]:
+    def _maybe_written_warnings(self, volumes: Sequence[VolumeStep]) -> Iterator[str]:
         for step in volumes:
-            earlier_ids = [each.id for each in self.state.passed_over(step.backup_id)]
+            earlier_ids = [each.id for each in self.state.maybe_written(step.backup_id)]
             if earlier_ids and step.is_new:
                 yield (
                     f"backup {step.backup_id} is restored again. This neither uses nor deletes"

@@ -50,10 +50,10 @@ class Site:
         [port] = self.nova.ports_of(result.server_id)
         return [each["ip_address"] for each in port["fixed_ips"]]
 
-    def answer_claims_of(self, address, answer):
+    def answer_requests_for(self, address, answer):
         def rule(request):
-            is_claim = request.method == "POST" and f"'{address}'" in str(request.json)
-            return answer if is_claim else None
+            has_address = request.method == "POST" and f"'{address}'" in str(request.json)
+            return answer if has_address else None
 
         self.nova.rule = rule
 
@@ -96,14 +96,14 @@ def test_no_address_is_asked_for_on_a_network_that_others_use(site, offer):
 @pytest.mark.parametrize("status", [400, 403, 409])
 def test_a_refused_address_does_not_stop_the_server(site, status):
     lost = site.lose("db", "10.0.0.9")
-    site.answer_claims_of("10.0.0.9", refusal(status, "Refused"))
+    site.answer_requests_for("10.0.0.9", refusal(status, "Refused"))
     [result] = site.build(lost)
     assert result.changed_addresses == [AddressChange("lan", ("10.0.0.9",), tuple(site.addresses(result)))]
 
 
 def test_an_outage_of_neutron_does_not_cost_the_address(site):
     lost = site.lose("db", "10.0.0.9")
-    site.answer_claims_of("10.0.0.9", Answer(503))
+    site.answer_requests_for("10.0.0.9", Answer(503))
     assert not site.build(lost)[0].server_id
     site.nova.rule = lambda request: None
     assert site.addresses(*site.build(lost)) == ["10.0.0.9"]
@@ -122,7 +122,7 @@ def test_an_outage_of_neutron_does_not_cost_the_address(site):
 def test_a_dual_stack_port_keeps_what_it_can_and_loses_no_ip_version(site, old, mode, refused, new):
     site.neutron.add_subnet("lan", "fd00::/64", ipv6_address_mode=mode)
     lost = site.lose("db", *old)
-    site.answer_claims_of(refused, refusal(409, "IpAddressAlreadyAllocated"))
+    site.answer_requests_for(refused, refusal(409, "IpAddressAlreadyAllocated"))
     # Neutron adds the address from SLAAC itself, which the fake does not.
     assert site.addresses(*site.build(lost)) == new
 
@@ -146,7 +146,7 @@ def test_two_ports_keep_the_same_address_on_two_networks(site):
     assert [each["fixed_ips"] for each in site.nova.ports_of(result.server_id)] == [[{"ip_address": "10.0.0.9"}]] * 2
 
 
-def test_a_claim_with_other_options_gives_its_address_up(site):
+def test_a_reservation_with_other_options_gives_its_address_up(site):
     lost = site.lose("db", "10.0.0.9")
     site.neutron.add_group("web")
     site.build(stopped=[lost])

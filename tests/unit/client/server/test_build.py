@@ -69,7 +69,7 @@ class Site:
 
     def start(self, plan):
         volume_id = self.nova.cloud._add("volumes", {"name": "new"})["id"]
-        server_id = self.builder.start(self.builder.claim_addresses(plan), [volume_id], self.said.append)
+        server_id = self.builder.start(self.builder.reserve_addresses(plan), [volume_id], self.said.append)
         if server_id is None:
             self.builder.clean_up(plan, self.said.append)
         return server_id
