@@ -132,7 +132,7 @@ from cinderbank.restore.transport.glance import (
 from cinderbank.restore.transport.registry import TRANSPORTS, choose_transport
 from cinderbank.restore.unfinished import unfinished_volumes
 from cinderbank.restore.unfinished_flattening import flattening
-from cinderbank.restore.unwritten import mark_unwritten
+from cinderbank.restore.unwritten import mark_unwritten, track_availability
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import pick_cleanup_step
 from cinderbank.runs.image_format import restore_image_bytes, with_transport_advice
@@ -197,6 +197,7 @@ def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
     usable = [volume for volume in o.volumes if volume.status not in UNUSABLE_VOLUME]
     if usable and memory.outcome is None and not o.request.drill:
         memory = replace(memory, created_volume_id=usable[0].id)
+    memory = track_availability(o, memory)
     # Track since when an image has been waiting for data that no transfer sends.
     is_waiting = any(image.status in RECEIVING_STATUSES for image in o.images) and isinstance(o.transfer, JobAbsent)
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_waiting))

@@ -14,9 +14,13 @@ from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.lineage import RESTORED_BACKUP_ID, UNWRITTEN_AT
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
-from cinderbank.runs.steps import Effect, ReconcileContext
+from cinderbank.runs.rules import age_seconds
+from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait
 
 log = logging.getLogger(__name__)
+
+SECOND_SAVE_SECONDS = 2.0
+"""Cinder saves a new volume again just after it has become available, which would void an earlier proof."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +39,23 @@ class MarkUnwritten(Effect):
         return intents.mark_done(memory, self.intent)
 
 
-def mark_unwritten(o: RestoreObserved, volume: VolumeFacts) -> MarkUnwritten | None:
+def track_availability(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
+    is_pending = memory.outcome is None and any(_needs_proof(memory, each) for each in o.volumes)
+    return intents.track_since(memory, intents.AVAILABLE, o.now, holds=is_pending)
+
+
+def mark_unwritten(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the step that records the proof. A volume that somebody has attached already gets none."""
-    needs_proof = RESTORED_BACKUP_ID in volume.metadata and UNWRITTEN_AT not in volume.metadata
-    if not needs_proof or not _is_idle(volume) or intents.is_done(o.memory, MarkUnwritten.intent):
+    if not _needs_proof(o.memory, volume):
         return None
+    if age_seconds(o, intents.AVAILABLE) < SECOND_SAVE_SECONDS:
+        return Wait(SECOND_SAVE_SECONDS, "CreatingVolume", f"volume {volume.id} has just become available")
     return MarkUnwritten(volume.id, volume.updated_at)
+
+
+def _needs_proof(memory: RestoreMemory, volume: VolumeFacts) -> bool:
+    is_unmarked = RESTORED_BACKUP_ID in volume.metadata and UNWRITTEN_AT not in volume.metadata
+    return is_unmarked and _is_idle(volume) and not intents.is_done(memory, MarkUnwritten.intent)
 
 
 def is_unwritten(volume: VolumeFacts) -> bool:
