@@ -163,8 +163,8 @@ class FakeClaims:
             )
         return made.uid
 
-    def claim_refusal(self, wanted: NewPvc) -> str:
-        self.faults.read("claim_refusal")
+    def pvc_refusal(self, wanted: NewPvc) -> str:
+        self.faults.read("pvc_refusal")
         return self.checks.refusal
 
     def delete_persistent_volume(self, name: str, uid: str) -> None:

@@ -135,6 +135,7 @@ HANDED = [
     "backup/quota",
     "backup/image_proof",
     "restore/quota",
+    "restore/unwritten",
     "backup/source",
     "backup/root_disk",
     "backup/root_volume",

@@ -6,7 +6,7 @@ of a restore copies that time into the metadata, and nobody has attached the vol
 
 from __future__ import annotations
 
-import logging
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cinderbank.errors import CinderbankError
@@ -16,8 +16,6 @@ from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.rules import age_seconds
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait
-
-log = logging.getLogger(__name__)
 
 SECOND_SAVE_SECONDS = 2.0
 """Cinder saves a new volume again just after it has become available, which would void an earlier proof."""
@@ -32,10 +30,8 @@ class MarkUnwritten(Effect):
     updated_at: str
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        try:
+        with suppress(CinderbankError):
             context.cinder.add_metadata(self.volume_id, {UNWRITTEN_AT: self.updated_at})
-        except CinderbankError as error:
-            log.warning("a repeated restore will not reuse volume %s: %s", self.volume_id, error)
         return intents.mark_done(memory, self.intent)
 
 

@@ -124,7 +124,7 @@ def resource_quota_warning(backend: ClusterBackend, plans: Iterable[PlannedResto
 
 
 def pvc_quota_warning(backend: ClusterBackend, plans: Iterable[PlannedRestore]) -> str | None:
-    """Return a warning if a ResourceQuota has no room for all PVCs that the plans have yet to get. Each dry run checks
+    """Return a warning if a ResourceQuota has no space for all PVCs that the plans have yet to get. Each dry run checks
     only its own."""
     checks = {each.pvc: each.check for each in plans if each.check}
     try:

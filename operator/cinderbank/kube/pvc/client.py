@@ -195,7 +195,7 @@ class KubePvcs:
     def create_claim(self, wanted: NewPvc) -> str:
         return _uid(self._api.create(pvc_path(self._namespace), pvc_body(wanted)))
 
-    def claim_refusal(self, wanted: NewPvc) -> str:
+    def pvc_refusal(self, wanted: NewPvc) -> str:
         return rollback_checks.dry_run_create(self._api, self._namespace, pvc_body(wanted))
 
     def delete_persistent_volume(self, name: str, uid: str) -> None:

@@ -126,7 +126,7 @@ def with_pvc_refusal(seen: RestoreObserved, context: ReconcileContext, gib: int)
     """For a dry run, add why Kubernetes would refuse the PVC if it were created now."""
     if not seen.request.dry_run or seen.claim is not None:
         return seen
-    refusal = context.claims.claim_refusal(NewPvc(proposed_pvc(seen), gib, seen.identity.uid))
+    refusal = context.claims.pvc_refusal(NewPvc(proposed_pvc(seen), gib, seen.identity.uid))
     return replace(seen, around=replace(seen.around, pvc_refusal=refusal))
 
 

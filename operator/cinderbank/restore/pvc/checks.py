@@ -164,9 +164,9 @@ def _driver_options(o: RestoreObserved, pvc: PvcVolume) -> DriverOptions:
     return expand_secret_templates(options, pvc.persistent_volume, o.identity.namespace, pvc.name, annotations)
 
 
-def _reclaim_policy(o: RestoreObserved, claim: PvcVolume) -> ReclaimPolicy:
-    if claim.reclaim_policy in (ReclaimPolicy.DELETE, ReclaimPolicy.RETAIN):
-        return claim.reclaim_policy
+def _reclaim_policy(o: RestoreObserved, wanted: PvcVolume) -> ReclaimPolicy:
+    if wanted.reclaim_policy in (ReclaimPolicy.DELETE, ReclaimPolicy.RETAIN):
+        return wanted.reclaim_policy
     requested = required(o.request.claim).reclaim_policy
     if requested is not ReclaimPolicy.INHERIT:
         return requested

@@ -53,8 +53,8 @@ class DeleteSmallerVolume(Change):
 
     volume: PersistentVolumeFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.delete_persistent_volume(self.volume.name, self.volume.uid)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.delete_persistent_volume(self.volume.name, self.volume.uid)
 
 
 def _is_closed(o: RestoreObserved) -> bool:
@@ -83,8 +83,8 @@ def next_step_for_extension(o: RestoreObserved, volume: VolumeFacts | None) -> S
         return None if state.capacity_gib == gib else Advance(replace(state, capacity_gib=gib))
     if not _is_closed(o):
         # An administrator may have changed the reclaim policy, which the next PersistentVolume must keep.
-        claim = replace(required(o.memory.claim), reclaim_policy=required(pv).reclaim_policy)
-        return Advance(replace(state, capacity_gib=0), claim)
+        kept = replace(required(o.memory.claim), reclaim_policy=required(pv).reclaim_policy)
+        return Advance(replace(state, capacity_gib=0), kept)
     return _extend_in_cinder(o, volume) or _renew_persistent_volume(o, required(volume))
 
 

@@ -398,7 +398,7 @@ class Pvcs(Protocol):
     def create_claim(self, wanted: NewPvc) -> str:
         """Create a PVC and return its UID. May also raise InvalidSpec, or SourceGone if the namespace is missing."""
 
-    def claim_refusal(self, wanted: NewPvc) -> str:
+    def pvc_refusal(self, wanted: NewPvc) -> str:
         """Return why a ResourceQuota or another admission rule would refuse the PVC; empty if none would."""
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...

@@ -31,7 +31,8 @@ def names_in(kind):
         (
             "move",
             MoveRequest,
-            names_in(UserRestoreRequest)
+            {"given_options"}
+            | names_in(UserRestoreRequest)
             - {"set", "bank", "dry_run", "standby", "map_namespace", "map_class", "map_type", "map_zone"},
         ),
     ],
