@@ -103,10 +103,12 @@ def a_backup_is_canceled_unseen(life):
 
 
 def _make_a_run(life, app):
-    """Returns its backups."""
+    """Returns its backups. The run is a scheduled one, because retention keeps any other for two days."""
     before = life.team.complete_sets(app)[:1]
-    _trigger(life, app)
+    schedule = life.team.policy(app)["spec"]["schedule"]
+    _edit(life, POLICY, app, schedule="*/15 * * * *")
     _run_until(life, lambda: life.team.complete_sets(app)[:1] != before)
+    _edit(life, POLICY, app, schedule=schedule)
     life.site.run(2 * MINUTE)
     return life.team.complete_sets(app)[0]
 

@@ -76,7 +76,7 @@ class GroupBank:
         own = self.bank.history(selector)
         if isinstance(own, SelectionFailure):
             return own
-        if not choose_backups({self.name: own.backups} if own.backups else {}).groups:
+        if not _shows_group(own.backups):
             return own.to_selection()
         candidates = self._candidates(own)
         others = self._read_others(candidates, own.newest, selector)
@@ -95,6 +95,9 @@ class GroupBank:
         if any(name in members for name in others.live):
             mode = RunChoiceMode.GROUPS if len(pending) > 1 else RunChoiceMode.MIXED
             choice = choose_backups({name: histories[name] for name in pending}, mode)
+        if unaware := [name for name in _unaware_pvcs(choice, histories) if name in members]:
+            cause = f"{format_names(unaware)} has no backup with its group yet, and gets a newer run than the group"
+            return self._refusal(cause, pending, {}, selector)
         return self._to_selection(own, choice, selector)
 
     def _candidates(self, own: VolumeHistory) -> list[str]:
@@ -178,6 +181,16 @@ class GroupBank:
         if len(" ".join(pvcs)) > _MAX_NAMES_CHARACTERS:
             pvcs = [f"--pvc={self.name}"]
         return shlex.join([*words, *pvcs, *options])
+
+
+def _shows_group(history: Sequence[Backup]) -> bool:
+    return bool(history) and bool(choose_backups({"": history}).groups)
+
+
+def _unaware_pvcs(choice: RunChoice, histories: Histories) -> list[str]:
+    """Return the PVCs that the choice takes back, although their own restores see no group and take the newest."""
+    moved = [name for name, chosen in choice.backups.items() if chosen.key != histories[name][0].key]
+    return [name for name in moved if not _shows_group(histories[name])]
 
 
 def _select(own: VolumeHistory, chosen: Backup, why_not_newest: str) -> Selection:
