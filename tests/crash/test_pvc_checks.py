@@ -94,8 +94,13 @@ def test_a_class_that_cannot_be_read_is_a_warning(is_hidden):
 
 
 @pytest.mark.parametrize(
-    ("size_gib", "mode", "grows"),
-    [(None, VolumeMode.FILESYSTEM, False), (2, VolumeMode.FILESYSTEM, True), (2, VolumeMode.BLOCK, False)],
+    ("size_gib", "changes", "grows"),
+    [
+        (None, {}, True),
+        (2, {}, True),
+        (2, {"volume_mode": VolumeMode.BLOCK}, False),
+        (None, {"fs_type": "ext2"}, False),
+    ],
 )
-def test_the_file_system_of_a_larger_volume_is_grown(size_gib, mode, grows):
-    assert run(site_with(replace(CLAIM, volume_mode=mode), size_gib=size_gib)).claims.made[0].grows is grows
+def test_a_file_system_is_grown_also_if_the_volume_was_enlarged_before_its_backup(size_gib, changes, grows):
+    assert run(site_with(replace(CLAIM, **changes), size_gib=size_gib)).claims.made[0].grows is grows

@@ -79,9 +79,7 @@ def test_only_a_pvc_that_binds_to_its_reserved_volume_is_admitted(installed):
     for size, gib in ((2 * GIB + 1, 3), ("3Gi", 3), ("2.1Gi", 3), ("5G", 5), ("1Ti", 1024)):
         assert f"`cinderbank extend restore/data -n {team.name} --size-gib {gib}`" in refusal(team, "data", size=size)
     for modes in ({"volumeMode": "Block"}, {"accessModes": ["ReadWriteOnce", "ReadOnlyMany"]}):
-        assert f"ReadWriteOnce. Request those, or run `cinderbank cancel restore/data -n {team.name}`" in refusal(
-            team, "data", **modes
-        )
+        assert "ReadWriteOnce. Request those in its manifest" in refusal(team, "data", **modes)
     assert "has no volumeAttributesClassName" in refusal(team, "data", volumeAttributesClassName="gold")
     assert "is being extended" in refusal(team, "extending")
     assert refusal(team, "running", size="2Gi") == "" and "only 2 GiB" in refusal(team, "running", size="3Gi")

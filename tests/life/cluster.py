@@ -82,7 +82,7 @@ def _reservation_refusal(restore, asked):
         return f"Run `cinderbank extend {words} --size-gib {requested_gib}`, and try again"
     has_mode = asked.get("volumeMode", "Filesystem") == reserved.get("volumeMode", "Filesystem")
     if not has_mode or not {*asked["accessModes"]} <= {*reserved["accessModes"]}:
-        return f"Request those, or run `cinderbank cancel {words}`"
+        return "Request those in its manifest"
     return "its restored one has no volumeAttributesClassName" if asked.get("volumeAttributesClassName") else ""
 
 

@@ -631,13 +631,17 @@ def pvcs_keep_their_size_and_reclaim_policy(sites):
         spec = {"capacity": {"storage": "2Gi"}, "persistentVolumeReclaimPolicy": "Retain"}
         b.kube.merge_patch(persistent_volume_path(b.plane.volume_of(name, "shop")["metadata"]["name"]), {"spec": spec})
     sites.run(5 * MINUTE)
-    sites.runs(SHOP)
+    replaced = a.volume("shop", "files")
+    moved = sites.runs(SHOP)
     a.add_pvc("shop", "new", gib=2)
     _has_moved(sites, "shop")
     for name in ("files", "new"):
         assert a.kube.get(pvc_path("shop", name))["spec"]["resources"]["requests"]["storage"] == "2Gi", name
         assert a.plane.volume_of(name, "shop")["spec"]["persistentVolumeReclaimPolicy"] == "Retain", name
         assert a.volume("shop", name).size_gib == 2
+    sites.runs(" ".join([*printed_commands(moved, "--undo")[0], "--yes"]))
+    assert a.volume("shop", "files").id == replaced.id
+    assert a.kube.get(pvc_path("shop", "files"))["spec"]["resources"]["requests"]["storage"] == "1Gi"
 
 
 def a_lost_reservation_fails_the_move(sites):

@@ -4,10 +4,11 @@ import random
 from functools import partial
 
 from cinderbank.errors import KubeAuthRefused
+from cinderbank.kube.paths import pvc_path
 from tests.life import move
 from tests.life.clock import HOUR, MINUTE
 from tests.life.forks import in_fork
-from tests.life.move import ALL, TEAM, _has_moved
+from tests.life.move import ALL, TEAM, _has_moved, _reserve_at_a
 from tests.life.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
 
 prepare = move.prepare
@@ -46,6 +47,25 @@ def a_long_outage_interrupts_and_the_repeat_continues(sites):
         (a.restores, cinder_is_down, a),
     ):
         in_fork(partial(check, *case))
+
+
+def each_of_two_outages_in_a_row_is_waited_out(sites):
+    def begin():
+        cinder_is_down(sites.a, 9 * MINUTE)
+        nearly_over = sites.clock.seconds + 9 * MINUTE - 10
+        sites.when(lambda: sites.clock.seconds > nearly_over, lambda: store_is_down(sites.a, 9 * MINUTE))
+
+    sites.when(sites.a.restores, begin)
+    sites.runs(TEAM)
+    _is_moved_once(sites, "team")
+
+
+def an_outage_while_a_reserved_volume_is_bound_is_waited_out(sites):
+    a = sites.a
+    a.exact_seconds = HOUR
+    _reserve_at_a(sites)
+    sites.when(lambda: a.kube.get(pvc_path("shop", "new")), lambda: cinder_is_down(a, 400))
+    sites.runs("move --from a --to b -n shop --yes", "for the end of an outage", "Moved 2 PVCs")
 
 
 def the_timeout_ends_the_wait_for_an_outage(sites):

@@ -108,7 +108,7 @@ def an_enlarged_pvc_is_refused_until_the_printed_command_has_run(site):
 def a_pvc_with_other_modes_is_refused(site):
     _recover(site)
     for spec in ({"volumeMode": "Block"}, {"accessModes": ["ReadWriteMany"]}):
-        assert _printed_command(site, **spec).startswith("cancel restore/")
+        assert "cinderbank cancel" not in _refusal(site, **spec)
     site.sync()
 
 
@@ -142,6 +142,17 @@ def an_extension_without_quota_keeps_the_volume_and_can_be_withdrawn(site):
     site.run(24 * HOUR, may_doze=True)
     _runs(site, command.replace("--size-gib 100", "--size-gib 1"))
     site.sync()
+
+
+def a_repeated_extension_is_not_failed_by_the_old_quota(site):
+    _recover(site)
+    site.cloud.quotas[""] = {"gigabytes": 50}
+    command = _printed_command(site, gib=100)
+    _runs(site, command, code=1)
+    site.run(2 * MINUTE)
+    site.cloud.quotas[""] = {"gigabytes": 500}
+    text = _runs(site, command)
+    assert "The operator tries again at" in text and "has 100 GiB" in text
 
 
 def a_pvc_that_grows_starts_one_run(site):

@@ -112,8 +112,7 @@ spec:
     messageExpression: >-
       'this PVC would get an empty volume, because its restored one has the volumeMode '
       + variables.reserved.?volumeMode.orValue('Filesystem') + ' and the accessModes ' + variables.reserved.accessModes.join(', ')
-      + '. Request those, or run `cinderbank cancel ' + variables.restore
-      + '` and restore again with other values in target.persistentVolumeClaim'
+      + '. Request those in its manifest'
     reason: Forbidden
   - expression: object.spec.?volumeAttributesClassName.orValue('') == ''
     message: >-

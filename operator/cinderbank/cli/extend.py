@@ -15,7 +15,7 @@ from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import find_problems
 from cinderbank.client.cluster import title
-from cinderbank.client.extension import cannot_extend, capacity_gib, request_extension
+from cinderbank.client.extension import cannot_extend, capacity_gib, describe_delay, request_extension
 from cinderbank.errors import Unavailable
 from cinderbank.runs.pvc.interface import MAX_VOLUME_GIB
 
@@ -45,16 +45,21 @@ def extend(arguments: ExtendOptions) -> int:
       cinderbank extend restore/data-x7k2p -n shop --size-gib 20
     """
     cluster = cluster_of(arguments)
-    raw = request_extension(cluster, cluster.find(arguments.restore), arguments.size_gib)
+    before = cluster.find(arguments.restore)
+    raw = request_extension(cluster, before, arguments.size_gib)
+    shown_delay = ""
     deadline = time.monotonic() + (arguments.timeout or math.inf)
     describe = suggest(arguments, "describe", title(raw))
     while capacity_gib(raw) < arguments.size_gib:
-        if cannot_extend(raw):
+        if cannot_extend(raw, before):
             print(f"The volume of {title(raw)} was not extended; see {describe}.", file=sys.stderr)
             print_problems("Restore:", [(title(raw), each) for each in find_problems(raw)], sys.stderr)
             return FAILED
         if time.monotonic() >= deadline:
             raise Unavailable(f"the volume is not extended yet, and the operator goes on; see {describe}")
+        if (delay := describe_delay(raw)) and delay != shown_delay:
+            say(delay)
+            shown_delay = delay
         cluster.pause()
         raw = cluster.again(raw)
     say(f"The volume of {title(raw)} has {capacity_gib(raw)} GiB. Its PVC may be created now.")

@@ -8,6 +8,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc.extension import NOT_EXTENDED
 from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.time_format import format_time
 
 
 def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:
@@ -30,8 +31,21 @@ def capacity_gib(raw: Raw) -> int:
     return (state.capacity_gib or 0) if state else 0
 
 
-def cannot_extend(raw: Raw) -> bool:
-    """Return True if the restore has ended, or the extension that its present spec asks for has failed."""
+def cannot_extend(raw: Raw, before: Raw) -> bool:
+    """Return True if the restore has ended, or an extension has failed since it was as in `before`. The cause of an
+    earlier failure may be corrected by now."""
     restore = VolumeRestore(raw)
     is_current = restore.status.observed_generation == restore.metadata.generation
-    return restore.status.outcome is not None or (is_current and restore.condition("Ready").reason == NOT_EXTENDED)
+    has_tried = restore.status.next_try_at != VolumeRestore(before).status.next_try_at
+    has_failed = is_current and has_tried and restore.condition("Ready").reason == NOT_EXTENDED
+    return restore.status.outcome is not None or has_failed
+
+
+def describe_delay(raw: Raw) -> str:
+    """Return until when and why the operator backs off; empty if it does not."""
+    restore = VolumeRestore(raw)
+    if restore.status.next_try_at is None:
+        return ""
+    return (
+        f"The operator tries again at {format_time(restore.status.next_try_at)}: {restore.condition('Ready').message}"
+    )

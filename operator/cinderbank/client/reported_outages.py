@@ -6,7 +6,7 @@ import math
 import secrets
 import time
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from cinderbank.api.bank_status import SYNC_ANNOTATION
 from cinderbank.api.view import AnyKind
@@ -22,8 +22,9 @@ _BETWEEN_REQUESTS_SECONDS = 5.0
 @dataclass(slots=True)
 class _Held:
     raw: Raw
-    since: float
     asked_at: float
+    since: dict[str, float] = field(default_factory=dict)
+    """By reason, because the outage of one service may follow that of another."""
 
 
 class ReportedOutages:
@@ -44,7 +45,9 @@ class ReportedOutages:
                 self._cluster.outages.ended += 1
             return False
         now = time.monotonic()
-        self._held.setdefault(found.metadata.uid, _Held(raw, now, now)).raw = raw
+        held = self._held.setdefault(found.metadata.uid, _Held(raw, now))
+        held.raw = raw
+        held.since.setdefault(ready.reason, now)
         return True
 
     def forget(self, raw: Raw) -> None:
@@ -55,7 +58,7 @@ class ReportedOutages:
         """Call it after each poll. Raises Unavailable if an object has been held up for too long."""
         for each in self._held.values():
             ready = AnyKind(each.raw).condition("Ready")
-            if not self._cluster.outages.endure(ready.reason, ready.message, each.since):
+            if not self._cluster.outages.endure(ready.reason, ready.message, each.since[ready.reason]):
                 raise Unavailable(ready.message, reason=ready.reason)
         self._ask_for_one()
 

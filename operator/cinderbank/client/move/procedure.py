@@ -169,7 +169,10 @@ class NamespaceMove:
                 raise ResourceFailed(message, reason="ClaimTaken")
             yield from self._pause()
             restores, _ = self._at_source.restores_and_pvcs(self.plan.namespace)
-            waiting &= {each.name for each in map(PvcRestore, restores) if not each.has_ended}
+            awaited = [each for each in map(PvcRestore, restores) if each.name in waiting]
+            for each in awaited:
+                self._at_source.reported_outages.note(each.raw)
+            waiting = {each.name for each in awaited if not each.has_ended}
 
     def _wait_until_detached(self) -> Steps[dict[str, VolumeFacts]]:
         """A node unmounts a volume only after its Pod is gone, and may write to it until then."""

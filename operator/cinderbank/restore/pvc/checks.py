@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from cinderbank.errors import Forbidden
-from cinderbank.facts import GIB, RunWarning, VolumeFacts, VolumeTypeFacts
+from cinderbank.facts import RunWarning, VolumeFacts, VolumeTypeFacts
 from cinderbank.restore.placement import PlacementReason, VolumePlacement
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.pvc.interface import NewPersistentVolume, PvcVolume, ReclaimPolicy, VolumeMode
@@ -175,8 +175,14 @@ def _reclaim_policy(o: RestoreObserved, wanted: PvcVolume) -> ReclaimPolicy:
     return ReclaimPolicy.DELETE if o.around.storage_class and o.around.storage_class.deletes else ReclaimPolicy.RETAIN
 
 
+def _may_grow(pvc: PvcVolume) -> bool:
+    """Even a volume of the backup's size may have a smaller file system, if no Pod has mounted it since it was enlarged.
+    The driver leaves one that fits as it is, as after its own snapshots. It refuses to mount ext2 with that request."""
+    return pvc.volume_mode is VolumeMode.FILESYSTEM and pvc.fs_type != "ext2"
+
+
 def new_persistent_volume(o: RestoreObserved, claim: PvcVolume, volume: VolumeFacts) -> NewPersistentVolume:
-    old_bytes, source = o.memory.size_bytes, o.memory.resolved
+    source = o.memory.resolved
     return NewPersistentVolume(
         claim=claim,
         volume_id=volume.id,
@@ -185,6 +191,6 @@ def new_persistent_volume(o: RestoreObserved, claim: PvcVolume, volume: VolumeFa
         restore_uid=o.identity.uid,
         zone=volume.availability_zone if o.has_nodes_in_zone else "",
         options=_driver_options(o, claim),
-        grows=claim.volume_mode is VolumeMode.FILESYSTEM and bool(old_bytes and volume.size_gib * GIB > old_bytes),
+        grows=_may_grow(claim),
         backup=f"{source.site} {source.backup_id} {source.snapshot_at.isoformat(timespec='seconds')}" if source else "",
     )

@@ -17,7 +17,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unavailable
-from cinderbank.facts import VolumeFacts
+from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.restore.handover import release_transfer_resources, restored_outcome
 from cinderbank.restore.pvc.binding import pv_taken_error, pvc_mismatches
 from cinderbank.restore.pvc.checks import new_persistent_volume
@@ -264,7 +264,10 @@ def _mismatch_error(o: RestoreObserved) -> InvalidSpec | None:
     """Return an error if the PVC no longer fits, as after a resize. Recreated, it would be unbound or empty."""
     if o.claim is None or was_volume_bound(o):
         return None
-    if problems := pvc_mismatches(o.claim, required(o.memory.claim), required(o.persistent_volume).size_gib):
+    plan, gib = required(o.memory.claim), required(o.persistent_volume).size_gib
+    lowers_request = o.request.undoes is not None and plan.request == f"{gib}Gi"
+    recreated = replace(o.claim, requested_bytes=gib * GIB) if lowers_request else o.claim
+    if problems := pvc_mismatches(recreated, plan, gib):
         return InvalidSpec(
             f'nothing was replaced, because PersistentVolumeClaim "{o.claim.name}" does not match the new volume:'
             f" {'; '.join(problems)}. Start a new restore",

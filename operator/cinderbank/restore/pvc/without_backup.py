@@ -77,11 +77,14 @@ def observe_undo(seen: RestoreObserved, context: ReconcileContext) -> RestoreObs
     pv = seen.persistent_volume
     if pv is None or seen.kept_volume is None or seen.memory.claim is not None:
         return seen
-    return with_rollback_checks(seen, context, _pvc_of(pv), pv.size_gib)
+    return with_rollback_checks(seen, context, _pvc_of(seen, pv), pv.size_gib)
 
 
-def _pvc_of(pv: PersistentVolumeFacts) -> PvcVolume:
-    return PvcVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode)
+def _pvc_of(o: RestoreObserved, pv: PersistentVolumeFacts) -> PvcVolume:
+    # With a larger request, the PVC would not be bound to its earlier volume. Its manifest can enlarge it again.
+    has_grown = o.claim is not None and size_gib(o.claim.requested_bytes) > pv.size_gib
+    request = f"{pv.size_gib}Gi" if has_grown else ""
+    return PvcVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode, request=request)
 
 
 def back_off_offline_undo(o: RestoreObserved) -> Step | None:
@@ -119,18 +122,12 @@ def next_step_for_undo(o: RestoreObserved) -> Step | None:
     check_old_volume(o)
     if o.claim is not None and o.claim.volume_name == pv.name:
         raise SourceGone(f'the PVC "{target.name}" already has the volume {pv.name}', reason="NothingToUndo")
-    if o.claim is not None and size_gib(o.claim.requested_bytes) > pv.size_gib:
-        raise InvalidSpec(
-            f'the PVC "{target.name}" has grown beyond the {pv.size_gib} GiB of PersistentVolume {pv.name}, and'
-            " would not be bound to it. Back that volume up, and restore it with `cinderbank rollback`",
-            reason="ClaimIncompatible",
-        )
-    require_no_obstacle(o, _pvc_of(pv), pv.size_gib)
+    require_no_obstacle(o, _pvc_of(o, pv), pv.size_gib)
     if o.request.dry_run:
         return _conclude_dry_run(o, f"the PVC would get its volume {pv.volume_handle} ({pv.name}) back")
     if o.memory.claim is not None:
         return ensure_finalizer(o) or next_step_for_reservation(o, None)
-    return ensure_finalizer(o) or PlanClaim(with_metadata_of(o.claim, _pvc_of(pv)))
+    return ensure_finalizer(o) or PlanClaim(with_metadata_of(o.claim, _pvc_of(o, pv)))
 
 
 def with_absence_check(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
