@@ -53,6 +53,7 @@ from cinderbank.policy.volume_selection import (
     run_label,
     trigger_digest,
 )
+from cinderbank.runs.intents import STANDBY_TAG, UNFINISHED
 from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
 from cinderbank.runs.transport.traits import traits_of
@@ -87,6 +88,11 @@ class _CachedPvcs:
 class _CachedVolumes:
     found: tuple[VolumeFacts, ...]
     missing: frozenset[VolumeId]
+
+
+def _is_in_the_making(volume: VolumeFacts) -> bool:
+    """No policy selects a volume that is listed like this, although a PVC or a server may have it by now."""
+    return volume.status == "creating" or UNFINISHED in volume.metadata or STANDBY_TAG in volume.metadata
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,9 +152,8 @@ class PolicyObjects:
             return _CachedVolumes(found, wanted.difference(each.id for each in found))
 
         def lacks_expected(last: _CachedVolumes) -> bool:
-            # A volume that is listed as `creating` is not selected, although it may be in use by now.
-            created = (each.id for each in last.found if each.status != "creating")
-            return bool(expected and expected.difference(last.missing, created))
+            finished = (each.id for each in last.found if not _is_in_the_making(each))
+            return bool(expected and expected.difference(last.missing, finished))
 
         volumes = self._volumes.get(unrestricted(cloud).origin, read, lacks_expected).found
         if not isinstance(cloud, NamespaceCloud):
