@@ -19,7 +19,7 @@ from tests.stage.cloud import until
 from tests.stage.docs import blocks, cli_program, shell
 from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.person import Command, Person
-from tests.stage.shop import LIMIT_SECONDS, Shop, delete_with_volumes
+from tests.stage.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
 from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
 
 pytestmark = [
@@ -217,6 +217,12 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
         assert_data(shop, rows=[1, 2], files=[1, 2])
         assert shop.volumes() == first_volumes
 
+        def has_run_since_undo() -> bool:
+            backed_up = [each["spec"]["source"]["volumeID"] for each in shop.home.items("vbk")]
+            return all(backed_up.count(each) > 1 for each in first_volumes.values())
+
+        until(has_run_since_undo, LIMIT_SECONDS, "the run after the undo")
+        wait_for_backups(shop.home)  # a trigger would skip the volumes that are still busy
         write(shop, 3)
         shop.start_run("second")
         shop.wait_until_protected()
