@@ -8,12 +8,10 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from tests.bench import names
-from tests.bench.measurement import Measurement, why_missing
+from tests.bench.measurement import Figure, Measurement, why_missing
 
 DIGITS = 3
 SMALL, LARGE = names.CLUSTER_SIZES
-Figure = Callable[[Sequence[Measurement]], float | str]
-"""Returns the value, or why there is none."""
 
 
 class _Step(NamedTuple):

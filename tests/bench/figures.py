@@ -10,7 +10,7 @@ from statistics import mean, median
 from typing import Any
 
 from tests.bench import cluster_figures, names
-from tests.bench.measurement import Measurement, PartResult, summary, why_missing
+from tests.bench.measurement import Measurement, PartResult, of_one_run, summary, why_missing
 
 Results = Mapping[str, PartResult]
 DIGITS = 3
@@ -134,7 +134,7 @@ def _figures() -> dict[str, Figure]:
     """A figure with `_vs_` in its name is better when it is larger, every other when it is smaller."""
     return {
         **{
-            f"night_{workload}_vs_{short}": partial(_stored_ratio, workload, peer)
+            f"night_{workload}_vs_{short}": partial(_of_part, "nights", partial(_stored_ratio, workload, peer))
             for workload in names.WORKLOADS
             for short, peer in (("cinder_backup", names.ZSTD), ("restic", names.RESTIC))
         },
@@ -144,7 +144,7 @@ def _figures() -> dict[str, Figure]:
         "lock_requests_per_needed_object": partial(_of_locks, per_needed_object, max),
         "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
         "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
-        **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
+        **{name: partial(_of_part, ratio.part, partial(_ratio, ratio)) for name, ratio in RATIOS.items()},
         **{
             name: partial(_of_part, part, figure)
             for part, named in (
@@ -194,15 +194,19 @@ def aging(rows: Iterable[Measurement], workload: str, counted: str) -> dict[int,
     }
 
 
-def _stored_ratio(workload: str, peer: str, results: Results) -> float | str:
+def _stored_ratio(workload: str, peer: str, rows: Sequence[Measurement]) -> float | str:
     """Of the means of the nights after the first backup, as a peer may have run fewer."""
-    if "nights" not in results:
-        return NOT_RUN.format("nights")
-    rows = results["nights"].measurements
     theirs, ours = (nightly(rows, workload, tool, names.STORED_BYTES)[1:] for tool in (peer, names.OWN))
     if not (theirs and ours):
         return why_missing(rows, names.RESTORE, names.OWN, workload)
     return round(mean(theirs) / mean(ours), DIGITS)
+
+
+def trimming_saves_percent(rows: Sequence[Measurement]) -> float | str:
+    kept, trimmed = (nightly(rows, each, names.OWN, names.STORED_BYTES)[1:] for each in (names.DELETED, names.TRIMMED))
+    if not (kept and trimmed):
+        return "a scratch workload is missing"
+    return 100 - 100 * mean(trimmed) / mean(kept)
 
 
 def _after_a_year(counted: str, results: Results) -> float | str:
@@ -403,14 +407,11 @@ TEXT: Named = {
 
 
 def _of_part(part: str, figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
-    return figure(results[part].measurements) if part in results else NOT_RUN.format(part)
+    return of_one_run(figure, results[part].measurements) if part in results else NOT_RUN.format(part)
 
 
-def _ratio(ratio: Ratio, results: Results) -> float | str:
+def _ratio(ratio: Ratio, rows: Sequence[Measurement]) -> float | str:
     """The ratio of the medians, or why there is none."""
-    if ratio.part not in results:
-        return NOT_RUN.format(ratio.part)
-    rows = results[ratio.part].measurements
     medians = []
     for tool, case in ((ratio.peer, ratio.peer_case or ratio.case), (ratio.own, ratio.case)):
         found = summary(rows, ratio.action, tool, case, ratio.what)

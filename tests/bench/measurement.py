@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from statistics import median
 from typing import Any
@@ -92,6 +92,23 @@ class PartResult:
     def for_next_run(self) -> list[Measurement]:
         """Return the measurements as a later run may keep them: each names the run that made it."""
         return [replace(row, kept_from=self.run_of(row)) for row in self.measurements]
+
+
+Figure = Callable[[Sequence[Measurement]], float | str]
+"""Returns the value, or why there is none."""
+MIXED_RUNS = "its measurements come from different runs"
+
+
+def of_one_run(figure: Figure, rows: Sequence[Measurement]) -> float | str:
+    """Compute the figure from the newest run that has all it needs. Runs differ in code, machine and load, so a ratio
+    of measurements from two of them means nothing."""
+    kept = sorted({row.kept_from for row in rows if row.kept_from}, key=lambda run: run.began, reverse=True)
+    for run in (None, *kept):
+        value = figure([row for row in rows if row.kept_from == run])
+        if not isinstance(value, str):
+            return value
+    of_all_runs = figure(rows)
+    return of_all_runs if isinstance(of_all_runs, str) else MIXED_RUNS
 
 
 @dataclass(frozen=True, slots=True)

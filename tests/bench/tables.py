@@ -9,7 +9,7 @@ from statistics import mean, median
 
 from tests.bench import captions, cluster_figures, figures, names
 from tests.bench.figures import aging, nightly
-from tests.bench.measurement import Measurement, PartResult, summary
+from tests.bench.measurement import Measurement, PartResult, of_one_run, summary
 
 Rows = Sequence[Measurement]
 Blanks = dict[str, str]
@@ -128,15 +128,15 @@ def _nights(rows: Rows) -> Blanks:
         ages = [aging(rows, workload, counted) for counted in (names.REQUESTS, names.FETCHED_BYTES)]
         if all(ages):
             year.append((title, *(f"{each[max(each)]:.2f} ({max(each.values()):.2f})" for each in ages)))
-    kept, trimmed = (a_night(workload, names.OWN) for workload in (names.DELETED, names.TRIMMED))
+    saved = of_one_run(figures.trimming_saves_percent, rows)
     return {
         "stored": table(("MiB per day", "changed", "cinderbank", "cinder-backup", "ratio", "restic", "ratio"), stored),
         "month": table(
             ("", "first backup, MiB", "total, MiB", "requests", "cinder-backup, MiB", "cinder-backup, PUTs"), month
         ),
-        "saved": f"\nIn the scratch workload, trimming saves {100 - 100 * trimmed / kept:.0f} % of each incremental backup."
-        if kept and trimmed
-        else "",
+        "saved": ""
+        if isinstance(saved, str)
+        else f"\nIn the scratch workload, trimming saves {saved:.0f} % of each incremental backup.",
         "year": table(("after 365 days (maximum)", "requests", "bytes"), year),
         "peak_mib": _peak_mib(rows),
     }
@@ -392,7 +392,7 @@ def _by_name(rows: Rows, named: figures.Named) -> Blanks:
     """Return a blank for each figure, under its name in the JSON."""
     filled = {}
     for name, figure in named.items():
-        value = figure(rows)
+        value = of_one_run(figure, rows)
         digits = 0 if name.endswith(("_mib", "_seconds")) else 2
         filled[name] = NONE if isinstance(value, str) else f"**{_number(value, digits)}**"
     return filled
