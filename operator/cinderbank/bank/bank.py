@@ -405,12 +405,14 @@ class StoredBank:
         self.open()
         return BackupReader.open(self.store, site, backup_id, self.keys).escrowed_key()
 
-    def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
+    def open_session(
+        self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True, is_copy: bool = False
+    ) -> None:
         self.require_own(site)
         self._prepare_for_backups()
 
         def choose() -> tuple[BaseRef, ...]:
-            return choose_base(self.store, site, volume_id, backup_id) if incremental else ()
+            return choose_base(self.store, site, volume_id, backup_id, is_copy=is_copy) if incremental else ()
 
         commit.open_session(self.store, site, backup_id, volume_id, choose)
 
@@ -530,16 +532,20 @@ class StoredBank:
     def pin(self, site: str, backup_id: BackupId, reader: str) -> None:
         """Protect a backup from deletion while it is read. Raises SourceGone (BackupNotFound) if it was deleted. On a
         full or ReadOnly store no pin is written, and the backup can still be read."""
+        self.pin_before_opening(site, backup_id, reader)
+        # A deletion sees only pins that were written before its tombstone (rule W2 in docs/bank-format.md).
+        if not self.read_only and self._find_at_site(site, backup_id) is None:
+            self.unpin(reader)
+            raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")
+
+    def pin_before_opening(self, site: str, backup_id: BackupId, reader: str) -> None:
+        """Like `pin`, without its check. The backup is protected only if `open_backup` succeeds afterwards."""
         self.open()
         if self.read_only:
             return
-        committed = state.read_commit(self.store, site, backup_id)
+        committed = state.find_commit_key(self.store, site, backup_id)
         with suppress(StoreFull):
-            self.pin_remains(BaseRef(site, backup_id, None if committed is None else committed.key.volume_id), reader)
-        # A deletion sees only pins that were written before its tombstone (rule W2 in docs/bank-format.md).
-        if self._find_at_site(site, backup_id) is None:
-            self.unpin(reader)
-            raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")
+            self.pin_remains(BaseRef(site, backup_id, None if committed is None else committed.volume_id), reader)
 
     def pin_remains(self, base: BaseRef, reader: str) -> None:
         """Pin what remains of a backup, without checking that it exists. While a pinned backup cannot be read, garbage

@@ -2,7 +2,7 @@
 
 The original is pinned, and the copy is written and resumed like any backup (rules W1 to W7 in docs/bank-format.md),
 with the same memory (`pipeline`). Its base is an earlier backup of the volume in the target. It keeps the chunk size,
-so its content hash is the same if neither bank is encrypted.
+so its content hash is the same if neither bank is encrypted. `copy_reads` decides which chunks it downloads.
 """
 
 from __future__ import annotations
@@ -22,16 +22,18 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.records import SessionIntent
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import BackupKeys
-from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.interface import ObjectStore, map_parallel
+from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.bank.store.resources import compute_slots
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import ENCRYPTION_TAG, VolumeId
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.transfer.image_reader import Holes
-from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, limits_for
+from cinderbank.transfer.copy_reads import copy_chunks
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 
 _ENCODING_BYTES = 8 << 20
@@ -56,7 +58,7 @@ def run_copy(
     """
     require_copyable(transfer.site, source, target)
     with (
-        source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid,
+        source.pinned(partial(source.pin_before_opening, transfer.site, transfer.backup_id)) as reader_uid,
         source.reporting(source.open_backup(transfer.site, transfer.backup_id)) as reader,
     ):
         size = reader.geometry.size_bytes
@@ -130,12 +132,19 @@ class _CopyAttempt:
 
     def _write_and_commit(self) -> Manifest:
         site, copy_id = self._session.site, self._session.backup_id
-        self._target.open_session(site, copy_id, self._original.description.volume_id)
-        # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
-        self._target.heartbeat(copy_id, site)
-        copy = existing_manifest(self._target.store, self._session, self._original.description.volume_id, self._keys)
+        store = self._target.store
+        volume_id = self._original.description.volume_id
+        self._target.open_session(site, copy_id, volume_id, is_copy=True)
+        with (
+            # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
+            run_in_background(partial(self._target.heartbeat, copy_id, site)) as heartbeat,
+            run_in_background(partial(unused_attempt_number, store, self._session, volume_id)) as number,
+            run_in_background(partial(state.read_intent, store, *self._session)) as intent,
+        ):
+            copy = existing_manifest(store, self._session, volume_id, self._keys)
+        heartbeat.result()
         if copy is None:
-            copy = self._write_copy()
+            copy = self._write_copy(number.result(), intent.result())
             self._require_matching_copy(copy)
         else:
             self._accept_existing(copy)
@@ -149,8 +158,8 @@ class _CopyAttempt:
             raise
         return copy
 
-    def _write_copy(self) -> Manifest:
-        original, store = self._original, self._target.store
+    def _write_copy(self, attempt_number: int, intent: SessionIntent | None) -> Manifest:
+        original = self._original
         geometry = geometry_for(
             Geometry(original.geometry.size_bytes, original.geometry.chunk_bytes),
             has_patches=self._target.has_patches,
@@ -158,13 +167,11 @@ class _CopyAttempt:
         )
         description = replace(original.description, backup_id=self._session.backup_id)
         source = f"{self._source_bank_id} {original.description.backup_id}", "content", description.content_hash
-        number = unused_attempt_number(store, self._session, description.volume_id)
-        intent = state.read_intent(store, *self._session)
         attempt = BackupAttempt(
             self._target,
             description,
             source,
-            number,
+            attempt_number,
             intent,
             geometry,
             self._keys,
@@ -172,25 +179,10 @@ class _CopyAttempt:
             self._limits or _copy_limits(geometry.chunk_bytes),
             self._reader,
         )
-        attempt.store(self._source_chunks())
-        return attempt.finish(original.source_hash, original.escrow, description.transport, description.content_format)
-
-    def _source_chunks(self) -> Iterator[UnreadChunk | Holes]:
-        # Without keys both banks use the same hashes; otherwise each bank has its own.
-        comparable = self._keys is None and self._original.hash_key is None
-        holes = 0
-        for entry in self._reader.entries():
-            if entry.is_hole:
-                holes += 1
-                continue
-            if holes:
-                yield Holes(entry.index - holes, holes)
-                holes = 0
-            length = self._reader.geometry.chunk_length(entry.index)
-            digest = entry.hash if comparable else None
-            yield UnreadChunk(entry.index, length, entry.allocation, digest, partial(self._reader.read_chunk, entry))
-        if holes:
-            yield Holes(self._reader.geometry.chunk_count - holes, holes)
+        stamps = copy_chunks(self._reader, attempt, self._keys)
+        return attempt.finish(
+            original.source_hash, original.escrow, description.transport, description.content_format, stamps
+        )
 
     def _require_matching_copy(self, manifest: Manifest) -> None:
         source, copy = self._original.description, manifest.description
@@ -286,7 +278,7 @@ def unused_attempt_number(
         layout.journal_prefix(site, copy_id),
         layout.index_prefix(site, copy_id, volume_id),
     )
-    taken = set().union(*(state.list_attempts(store, prefix) for prefix in prefixes))
+    taken = set[int]().union(*map_parallel(partial(state.list_attempts, store), prefixes))
     while (number := 2 + draw(layout.MAX_ATTEMPT - 1)) in taken:
         pass
     return number

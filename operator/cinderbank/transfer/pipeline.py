@@ -34,6 +34,7 @@ from cinderbank.bank.format.block_hashes import BlockHashes, hash_full_chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry, StoredObject, allocation_map
 from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash, StampsRef
+from cinderbank.bank.format.patch import OnPrevious
 from cinderbank.bank.format.records import SessionIntent
 from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys
@@ -91,6 +92,8 @@ class UnreadChunk:
     hash: bytes | None
     """The hash of its bytes as the new index states it; None when it must be computed."""
     read: Callable[[], Buffer]
+    read_with_previous: Callable[[OnPrevious], Buffer] | None = None
+    """Like `read`, for a source that also knows what the chunk was before its last change."""
 
 
 class TransferLimits(NamedTuple):
@@ -179,6 +182,8 @@ class Pipeline:
                 self._add_holes(piece)
                 continue
             stored = self._known(piece.index)
+            if self._source is not None and isinstance(piece, UnreadChunk) and piece.hash is None:
+                piece = self._with_resumed_hash(piece, stored)
             group = self._advance_group(piece.index, group)
             if self._reuse_without_reading(piece, stored, group):
                 continue
@@ -189,6 +194,14 @@ class Pipeline:
                 return
         if group:
             group.leave()
+
+    def _with_resumed_hash(self, chunk: UnreadChunk, stored: Sequence[StoredChunk]) -> UnreadChunk:
+        """Give a chunk of a copy the hash with which an earlier attempt has stored it in full. The journal names the
+        original by its content hash, so that attempt has read and verified the same bytes."""
+        for each in stored:
+            if each.session == self._writer.session and not each.packs:
+                return replace(chunk, hash=each.entry.hash, allocation=each.entry.allocation)
+        return chunk
 
     def _advance_group(self, index: int, last: PackWriter | None) -> PackWriter | None:
         """Return the pack writer of this chunk's group, and leave `last` if it is another. None without patches."""
@@ -258,9 +271,12 @@ class Pipeline:
             stored = self._without_failed(stored, piece.hash)
             if self._reuse_without_reading(piece, stored, group):
                 return None
-        return self._prepare_upload(self._read(piece), stored, group)
+        return self._prepare_upload(self._read(piece, stored, group), stored, group)
 
-    def _read(self, chunk: UnreadChunk) -> PlainChunk:
+    def _read(self, chunk: UnreadChunk, stored: Sequence[StoredChunk], group: PackWriter | None) -> PlainChunk:
+        base = _patchable(stored)
+        if chunk.read_with_previous and group and base:
+            return PlainChunk(chunk.index, chunk.read_with_previous(partial(group.offer_old_bytes, base)))
         with self._disk_slots if self._source is None else nullcontext():
             return PlainChunk(chunk.index, chunk.read())
 
@@ -287,7 +303,7 @@ class Pipeline:
         with self._compute_slot() as envelope:
             if self._try_reuse([it for it in stored if it.entry.hash == digest], allocation, length, group, padded):
                 return None
-            base = next((it for it in stored if it.hashes), None)
+            base = _patchable(stored)
             if group is None or base is None:
                 return self._encode_full(envelope, chunk, allocation, digest, group)
         old = group.old_row(base)  # sends a request, so it must not hold a compute slot
@@ -356,6 +372,11 @@ class Pipeline:
             self.zero_bytes += zero
             self.reused_bytes += reused
         self._progress(length, stored, zero, reused)
+
+
+def _patchable(stored: Sequence[StoredChunk]) -> StoredChunk | None:
+    """Return the stored chunk on which a patch would build: the first one that has block hashes."""
+    return next((it for it in stored if it.hashes), None)
 
 
 class BackupAttempt:

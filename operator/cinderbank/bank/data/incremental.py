@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby, takewhile
 
 from cinderbank.bank import layout
+from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.data.patching import count_kept_patches, layers_to_merge
 from cinderbank.bank.data.read_back import ReadBack
 from cinderbank.bank.data.reader import BackupReader
@@ -44,17 +45,20 @@ UNREADABLE_ERRORS = redundancy.DAMAGE_ERRORS
 
 
 def choose_base(
-    store: ObjectStore, site: str, volume_id: VolumeId, new_id: BackupId | None = None
+    store: ObjectStore, site: str, volume_id: VolumeId, new_id: BackupId | None = None, *, is_copy: bool = False
 ) -> tuple[BaseRef, ...]:
     """Return a tuple with the newest committed backup of this volume at this site that is not deleted, if any. Sends
     one LIST of the volume's backups, then three small reads for each candidate.
 
     Backups with a later ID than the new backup's come last. One that was made while the clock was ahead would otherwise
     be the base of all backups until its date: they would store the same changes again, and read back the same chunks.
+    Copies are made in any order, so the base of a copy is the backup that is nearest in time, earlier or later.
     """
     candidates = sorted(state.sessions_below(store, layout.backups_prefix(site, volume_id)), reverse=True)
     if new_id is not None:
         candidates.sort(key=lambda backup_id: backup_id > new_id)
+    if new_id is not None and is_copy:
+        candidates.sort(key=lambda backup_id: abs(begun_at(backup_id) - begun_at(new_id)))
     for backup_id in candidates[:MAX_BASE_CANDIDATES]:
         key = CommitKey(site, backup_id, volume_id)
         with suppress(*UNREADABLE_ERRORS):

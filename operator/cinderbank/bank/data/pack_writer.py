@@ -62,6 +62,7 @@ class PackWriter:
         self._earlier_packs: set[StoredObject] = set()
         self._read_locks: dict[StoredObject, threading.Lock] = {}
         self._old_rows: dict[StoredObject, dict[bytes, BlockHashes]] = {}
+        self._computed_rows: dict[int, BlockHashes] = {}
 
     def enter(self) -> None:
         with self._lock:
@@ -76,10 +77,18 @@ class PackWriter:
         self._store_pack(self._pending)
         self._store_hashes_and_entries()
 
+    def offer_old_bytes(self, base: StoredChunk, padded: Buffer) -> None:
+        """Compute the block hashes of a chunk of the base, if it has no patches and these bytes. `old_row` then need
+        not download those of the whole group, which are a quarter as large as a chunk."""
+        if not base.packs and Envelope(self._writer.keys).digest(padded) == base.entry.hash:
+            self._computed_rows[base.entry.index] = hash_full_chunk(padded, self._geometry.block_bytes)
+
     def old_row(self, base: StoredChunk) -> BlockHashes | None:
         """Return the block hashes of a chunk of the base, or None if they are absent or lost. Raises on an outage."""
         if base.hashes is None:
             return None
+        if (computed := self._computed_rows.pop(base.entry.index, None)) is not None:
+            return computed
         with self._lock:
             read_lock = self._read_locks.setdefault(base.hashes, threading.Lock())
         with read_lock:

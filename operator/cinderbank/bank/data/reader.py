@@ -18,7 +18,7 @@ from cinderbank.bank.format.chunk import Envelope, may_be_chunk
 from cinderbank.bank.format.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.format.patch import Patch, PatchBase, apply_patches, decode_pack
+from cinderbank.bank.format.patch import OnPrevious, Patch, PatchBase, apply_patches, decode_pack
 from cinderbank.bank.format.records import DeclaredLock
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
@@ -248,16 +248,16 @@ class BackupReader:
                 raise
         return self._originals_reader.part_body(number)
 
-    def read_chunk(self, entry: Entry) -> Buffer:
+    def read_chunk(self, entry: Entry, on_previous: OnPrevious | None = None) -> Buffer:
         """Return the verified bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt."""
         try:
-            return self._read_chunk(entry)
+            return self._read_chunk(entry, on_previous)
         except DataCorrupt:
             if self._originals_reader is None:
                 raise
         return self._originals_reader.read_chunk(entry)
 
-    def _read_chunk(self, entry: Entry) -> Buffer:
+    def _read_chunk(self, entry: Entry, on_previous: OnPrevious | None) -> Buffer:
         full, *packs = self.manifest.objects(entry)
         key, length = full.key, self.geometry.chunk_length(entry.index)
         with self._packs.fetching(packs, self._fetch_pack) as fetched:
@@ -272,7 +272,7 @@ class BackupReader:
                 del body
                 if patches:
                     key = f"{key} with its {len(patches)} patches"
-                    plain = apply_patches(envelope, plain, patches, key)
+                    plain = apply_patches(envelope, plain, patches, key, on_previous)
             if envelope.digest(plain) != entry.hash:
                 raise self._chunk_error(entry, f"{key} does not have the hash that the index states")
         missing = self.geometry.chunk_bytes - len(plain)

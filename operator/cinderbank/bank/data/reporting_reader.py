@@ -20,6 +20,7 @@ from cinderbank.bank.format.chunk import Header, max_object_bytes
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.format.index import Entry, StoredObject
 from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.patch import OnPrevious
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import Damage
@@ -126,10 +127,10 @@ class ReportingReader(BackupReader):
     def part_body(self, number: int) -> tuple[Buffer, str]:
         return read_metadata(partial(super().part_body, number), lambda: self._recorder)
 
-    def read_chunk(self, entry: Entry) -> Buffer:
+    def read_chunk(self, entry: Entry, on_previous: OnPrevious | None = None) -> Buffer:
         objects = self.manifest.objects(entry)
         try:
-            return super().read_chunk(entry)
+            return super().read_chunk(entry, on_previous)
         except (DataCorrupt, InvalidSpec) as error:
             if error.reason == ARCHIVED_REASON:
                 raise

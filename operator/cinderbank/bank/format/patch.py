@@ -8,7 +8,7 @@ docs/bank-format.md lists the fields. Decoding trusts no input.
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -132,10 +132,19 @@ def _parse_base(packed: bytes, key: str) -> PatchBase:
     return PatchBase(BackupId(backup_id), attempt, number)
 
 
-def apply_patches(envelope: Envelope, full: Buffer, patches: Sequence[Patch], key: str) -> Buffer:
+OnPrevious = Callable[[Buffer], None]
+"""Called with a chunk as it is before its newest patch, padded with zeros. The bytes are unverified, and change later."""
+
+
+def apply_patches(
+    envelope: Envelope, full: Buffer, patches: Sequence[Patch], key: str, on_previous: OnPrevious | None = None
+) -> Buffer:
     """Return the chunk `full` with these patches applied, oldest first. The caller verifies its hash."""
     padded = np.zeros(max(patches[0].chunk_bytes, len(full)), np.uint8)
     padded[: len(full)] = np.frombuffer(full, np.uint8)
-    for each in patches:
+    for each in patches[:-1]:
         each.apply(envelope, padded, key)
+    if on_previous is not None:
+        on_previous(padded.data)
+    patches[-1].apply(envelope, padded, key)
     return padded[: len(full)].data

@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_bank_in, open_store
@@ -89,7 +90,7 @@ def copy(arguments: CopyOptions) -> int:
         open_store(arguments.to) as (file, store),
     ):
         # Everything is checked first, so that nothing is created or copied when one backup is refused.
-        originals = [open_backup(source, it, arguments.site).manifest for it in arguments.backup]
+        originals = _read_manifests(source, arguments)
         sites = dict.fromkeys(it.description.site for it in originals)
         targets = {site: _open_target(file, store, site, originals, arguments) for site in sites}
         for site, target in targets.items():
@@ -100,6 +101,10 @@ def copy(arguments: CopyOptions) -> int:
     columns = "backupID site volumeID sizeBytes storedBytes sharedBytes copyID"
     formats.print_result(arguments.output, {"backups": copied}, columns, copied)
     return OK
+
+
+def _read_manifests(source: StoredBank, arguments: CopyOptions) -> list[Manifest]:
+    return map_parallel(lambda backup_id: open_backup(source, backup_id, arguments.site).manifest, arguments.backup)
 
 
 def _with_default_site(file: BankFile, site: str) -> BankFile:
@@ -128,7 +133,7 @@ def _open_target(
 
 def _print_plan(arguments: CopyOptions) -> int:
     with open_bank(arguments.bank, at=arguments.bucket_time) as source:
-        found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
+        found = [each.description for each in _read_manifests(source, arguments)]
     rows = [
         {"backupID": it.backup_id, "site": it.site, "volumeID": it.volume_id, "sizeBytes": it.size_bytes}
         for it in found
