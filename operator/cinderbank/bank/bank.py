@@ -430,6 +430,17 @@ class StoredBank:
         self._require_writable_site(site)
         return deletion.delete(self.store, site, backup_id, self.keys)
 
+    def unfinished_deletions(self) -> list[layout.CommitKey]:
+        """Return the backups of our site whose deletion was begun, and which `delete_all` can complete. Read-only."""
+        self.open()
+        return deletion.find_unfinished(self.store, self.site)
+
+    def delete_all(self, backups: Sequence[layout.CommitKey], on_deleted: Callable[[BackupId], None]) -> None:
+        """Delete these backups of our site together; see `deletion.delete_all`."""
+        for key in backups:
+            self._require_writable_site(key.site)
+        deletion.delete_all(self.store, backups, self.keys, on_deleted)
+
     def find(
         self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None
     ) -> BackupDescription | None:

@@ -5,7 +5,7 @@ Only their commit records are left out. Every reader takes a session without one
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from itertools import compress
@@ -107,6 +107,11 @@ class VisibleBank(StoredBank):
     def delete(self, site: str, backup_id: BackupId) -> bool:
         self._require_visible(site, backup_id)
         return self.whole.delete(site, backup_id)
+
+    def delete_all(self, backups: Sequence[CommitKey], on_deleted: Callable[[BackupId], None]) -> None:
+        for key in backups:
+            self._require_visible(*key.session)
+        self.whole.delete_all(backups, on_deleted)
 
     def _require_visible(self, site: str, backup_id: BackupId) -> None:
         key = state.find_backup(self.whole.store, site, backup_id)

@@ -17,7 +17,8 @@ from cinderbank.bank.format.records import BaseRef, DeletionRecord
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance import references
 from cinderbank.bank.metadata import inventory
-from cinderbank.bank.metadata.inventory import BankInventory, read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
+from cinderbank.bank.metadata.inventory import BankInventory
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
 from tests.crash.bank.interleaving import Interleaving

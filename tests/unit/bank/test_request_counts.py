@@ -6,7 +6,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.maintenance import deletion
+from cinderbank.bank.maintenance import freeing
 from cinderbank.bank.maintenance.references import ENDED_SESSION_RETENTION
 from tests.fakes.backups import SITE
 from tests.fakes.far_store import Cost
@@ -83,7 +83,7 @@ def indexes_read(aged: AgedBank) -> set[str]:
 
 
 def test_a_deletion_that_leaves_the_space_to_a_collection_reads_one_manifest(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(deletion, "MAX_PARTS_TO_READ", 3)
+    monkeypatch.setattr(freeing, "MAX_PARTS_TO_READ", 3)
     aged = AgedBank(1, 8)
     aged.store.cost(lambda: aged.bank.delete(SITE, backup_id(0, 0)))
     assert sum(verb == "GET" and key.endswith("/manifest") for verb, key in aged.store.requests) == 1

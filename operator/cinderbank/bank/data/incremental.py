@@ -27,7 +27,7 @@ from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, known_damage
-from cinderbank.bank.metadata.inventory import read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore

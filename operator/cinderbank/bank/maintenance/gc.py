@@ -19,7 +19,6 @@ from cinderbank.bank import first_format, layout
 from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance import repair, stale_listings
-from cinderbank.bank.maintenance.deletion import Sweeper, SweepPlan, SweepPlanner
 from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
@@ -28,7 +27,9 @@ from cinderbank.bank.maintenance.references import (
     ReferenceScanner,
 )
 from cinderbank.bank.maintenance.stale_listings import SettlingScanner, may_be_unlisted
+from cinderbank.bank.maintenance.sweep import Sweeper, SweepPlan, SweepPlanner
 from cinderbank.bank.metadata import inventory, state
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
@@ -248,7 +249,7 @@ class GarbageCollector:
                 if is_empty(self._store, layout.session_chunks_prefix(site, backup_id)):
                     return True
         # This comes last, because a deletion writes its record before it marks its tombstone as Deleted.
-        return dict(inventory.read_deletion_records(self._store, site, volume_id)) != records
+        return dict(read_deletion_records(self._store, site, volume_id)) != records
 
     def _read_store_clock(self) -> None:
         try:

@@ -29,7 +29,8 @@ from cinderbank.bank.format.records import COMMIT_VOID, DeletionRecord, Tombston
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE, LegacyDeletions
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
+from cinderbank.bank.metadata.deletion_records import draft_deletion_records, write_deletion_records
+from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, recovery_hint, with_recovery_hint
 from cinderbank.bank.store.interface import Buffer, ObjectStore, map_parallel
@@ -257,9 +258,16 @@ class ReferenceScanner:
             records.append(legacy)
 
         waiting = stored & (recorded | refs.unrolled)
+        if unrecorded := {each for each in stored & self._deleting if each not in waiting}:
+            # A full store had no space for their record.
+            waiting |= unrecorded
+            try:
+                records.append(self._make_record(volume, unrecorded))
+            except Conflict as error:
+                reasons.append(error.message)
         for session in sorted(stored - waiting):
             key = CommitKey(volume[0], session, volume[1])
-            if not self._is_deleted(key):
+            if not self._inventory.is_deleted(key):
                 continue
             if self._was_discarded(key):
                 # It never was a backup, so nobody has reused its chunks, and it needs no record.
@@ -271,11 +279,6 @@ class ReferenceScanner:
             if record is not None:
                 records.append(record)
         return records, waiting
-
-    def _is_deleted(self, key: CommitKey) -> bool:
-        if key.session in self._inventory.tombs:
-            return self._inventory.is_deleted(key)
-        return key.backup_id in self._deleting  # a full store accepts no tombstone
 
     def _existing_backups(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
         """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
@@ -336,8 +339,6 @@ class ReferenceScanner:
         another process may still be running that deletion, or has written a record that is missing here."""
         volume = key.site, key.volume_id
         try:
-            if key.backup_id in self._deleting:
-                return make_deletion_record(self._store, *volume, {key.backup_id})[0]
             tombstone = self._read_tombstone(key)
             put_at = self._inventory.tombs.get(key.session)
             if tombstone is None or tombstone.cause in (None, TombstoneCause.DELETED):
@@ -357,16 +358,16 @@ class ReferenceScanner:
 
     def _make_record(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
         """Build one deletion record for these backups, and try to store it if `finishes` is set. Raises Conflict."""
+        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(deleted)]
         if self.finishes:
             try:
-                record = write_deletion_record(self._store, *volume, min(deleted), deleted)
-                self._inventory.rolls.setdefault(volume, {})[
-                    layout.deletion_record(volume[0], min(deleted), volume[1])
-                ] = record
-                return record
+                (written,) = write_deletion_records(self._store, keys, marked=keys[:1])
+                self._inventory.rolls.setdefault(volume, {})[written.name] = written.record
+                return written.record
             except (StoreFull, Forbidden) as error:
                 log.info("a deletion record could not be written: %s", error.message)
-        return make_deletion_record(self._store, *volume, deleted)[0]
+        (draft,) = draft_deletion_records(self._store, keys)
+        return draft.record
 
     def _make_legacy_record(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
         """Return a record for `LegacyDeletions`. While it might omit a backup, append to `reasons` instead."""

@@ -53,7 +53,8 @@ from cinderbank.bank.maintenance.references import (
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Damage, DamageReport
-from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
+from cinderbank.bank.metadata.deletion_records import draft_deletion_records, read_record, write_deletion_records
+from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, StoredCommit
 from cinderbank.bank.object_lock.locks import LockSetting, with_lock
@@ -651,15 +652,16 @@ class Repair:
             return
         session = min(lost)
         name = layout.deletion_record(site, session, volume_id)
+        keys = [CommitKey(site, each, volume_id) for each in sorted(lost)]
         try:
             if self.mends:
-                record = write_deletion_record(self._store, site, volume_id, session, lost)
+                (draft,) = write_deletion_records(self._store, keys, marked=keys[:1])
             else:
-                record = make_deletion_record(self._store, site, volume_id, lost)[0]
+                (draft,) = draft_deletion_records(self._store, keys)
         except Conflict as error:
             yield Defect(DefectKind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
             return
-        self._known.rolls.setdefault(volume, {})[name] = record
+        self._known.rolls.setdefault(volume, {})[name] = draft.record
         yield Defect(
             DefectKind.ROLL,
             name,
@@ -670,7 +672,7 @@ class Repair:
 
     def _has_own_record(self, volume: Volume, deleted: BackupId) -> bool:
         name = layout.deletion_record(volume[0], deleted, volume[1])
-        return name not in self._known.rolls.get(volume, {}) and inventory.read_record(self._store, name) is not None
+        return name not in self._known.rolls.get(volume, {}) and read_record(self._store, name) is not None
 
     def _check_reader_intents(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
         """Find unreadable intents of dead readers, which might pin any backup; with `mends`, delete them."""

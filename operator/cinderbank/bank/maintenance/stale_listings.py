@@ -15,8 +15,8 @@ from datetime import datetime
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import DeletionRecord
 from cinderbank.bank.layout import CommitKey, SessionRef
-from cinderbank.bank.maintenance.deletion import GarbageReason, SweepPlan
 from cinderbank.bank.maintenance.references import ChunkReferences, ReferenceScanner
+from cinderbank.bank.maintenance.sweep import GarbageReason, SweepPlan
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row, is_settled_or_absent

@@ -1,172 +1,28 @@
-"""Lists the objects of a bank for garbage collection and deletions, and writes deletion records.
+"""Lists the objects of a bank for garbage collection and deletions.
 
-A missing backup may be lost, or not copied yet, and still need shared chunks. So a deletion records the volume's
-remaining backups (`live`) and the deleted ones (`over`). Garbage collection deletes chunks of `over` only if it finds
-all of `live` (proof: docs/adr/0015). An old or rewritten record is safe: less is then deleted.
-
-Each listing must end before the next starts, in the order of docs/bank-format.md (rule D2, and "Garbage collection"),
-because a concurrent writer deletes its intent only after writing its manifest.
+Each listing must end before the next starts, in the order of docs/bank-format.md ("Garbage collection"), because a
+concurrent writer deletes its intent only after writing its manifest.
 """
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from itertools import chain, compress
+from itertools import compress
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import (
-    MAX_DELETION_RECORD_BYTES,
-    DeletionRecord,
-    SessionIntent,
-    Tombstone,
-    TombstoneCause,
-)
+from cinderbank.bank.format.records import DeletionRecord, SessionIntent, Tombstone
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.deletion_records import PARALLEL_REQUESTS, read_deletion_records
 from cinderbank.bank.metadata.first_format import is_voided
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, map_parallel
-from cinderbank.errors import Conflict, DataCorrupt
+from cinderbank.bank.store.interface import ListingRow, ObjectStore, map_parallel
+from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
-
-log = logging.getLogger(__name__)
-
-MAX_RECORD_ATTEMPTS = 5
-"""How often the listings are repeated because another backup of the volume was deleted in the meantime."""
-
-
-def make_deletion_record(
-    store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
-) -> tuple[DeletionRecord, tuple[str, ...], frozenset[BackupId]]:
-    """Build a volume's deletion record without writing it. Return it, the keys of the records that it replaces, and the
-    sessions with a tombstone that it is based on. Each of `deleted` must have a tombstone, or no commit record any
-    more. Raises Conflict if backups of this volume keep being deleted."""
-    for _ in range(MAX_RECORD_ATTEMPTS):
-        older = dict(read_deletion_records(store, site, volume_id))
-        tombstones = frozenset({*deleted, *(session for session, _ in state.list_tombstones(store, site))})
-        sessions = {*_open_sessions(store, site, volume_id)}
-        sessions |= state.sessions_of_volume(store, site, volume_id)
-        if _has_new_tombstone(store, site, volume_id, tombstones):
-            continue
-        if store.has_stale_listings():
-            # A repeated deletion overwrites its own record, so it must include that one even if it is not listed.
-            older |= _read_own_records(store, site, volume_id, deleted)
-            members = sessions.union(*(each.live for each in older.values()))
-            tombstones |= _with_tombstone(store, site, members - tombstones)
-        over = frozenset(deleted) | (sessions & tombstones)
-        # Sessions without any object stay in the record: they may be lost, or not copied yet.
-        record = DeletionRecord(
-            live=frozenset(sessions.union(*(each.live for each in older.values())) - tombstones),
-            over=frozenset(over.union(*(each.over for each in older.values()))),
-        )
-        return record, tuple(older), tombstones
-    raise _concurrent_deletion_error(volume_id)
-
-
-def _read_own_records(
-    store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
-) -> dict[str, DeletionRecord]:
-    names = [layout.deletion_record(site, each, volume_id) for each in sorted(deleted)]
-    return {name: record for name in names if (record := read_record(store, name)) is not None}
-
-
-def _with_tombstone(store: ObjectStore, site: str, sessions: Set[BackupId]) -> set[BackupId]:
-    ordered = sorted(sessions)
-    return set(compress(ordered, map_parallel(partial(state.has_tombstone, store, site), ordered)))
-
-
-def write_deletion_record(
-    store: ObjectStore, site: str, volume_id: VolumeId, deleted: BackupId, others: Set[BackupId] = frozenset()
-) -> DeletionRecord:
-    """Write the deletion record for a backup that has a tombstone, then mark that as Deleted. The record also covers
-    `others` of the volume that have a tombstone. Idempotent. Raises what `make_deletion_record` raises."""
-    name = layout.deletion_record(site, deleted, volume_id)
-    for _ in range(MAX_RECORD_ATTEMPTS):
-        record, older, tombstones = make_deletion_record(store, site, volume_id, {deleted, *others})
-        redundancy.put(store, name, record.dump())
-        # Delete only the records that it was built from: another deletion may have written its own meanwhile.
-        redundancy.delete(store, [each for each in older if each != name])
-        if not _has_new_tombstone(store, site, volume_id, tombstones):
-            store.put(layout.tombstone(site, deleted), Tombstone(volume_id, TombstoneCause.DELETED).dump())
-            return record
-        # Retry: the other deletion may have read the records before this one was written, so that neither covers both.
-    raise _concurrent_deletion_error(volume_id)
-
-
-def _concurrent_deletion_error(volume_id: VolumeId) -> Conflict:
-    return Conflict(f"other backups of volume {volume_id} are being deleted; the space of this one is freed later")
-
-
-def read_deletion_records(
-    store: ObjectStore, site: str, volume_id: VolumeId | None = None
-) -> Iterator[tuple[str, DeletionRecord]]:
-    """Yield the deletion records of a volume or site by key. Skipping unreadable ones is safe: less is deleted."""
-    names = sorted(
-        filter(
-            layout.parse_deletion_record, redundancy.list_names(store, layout.deletion_records_prefix(site, volume_id))
-        )
-    )
-    for name, record in zip(names, map_parallel(partial(read_record, store), names), strict=True):
-        if record is not None:
-            yield name, record
-
-
-def read_record(store: ObjectStore, name: str) -> DeletionRecord | None:
-    try:
-        return redundancy.read(store, name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
-    except DataCorrupt as error:
-        log.warning("a deletion record cannot be read, so the chunks that it covers are kept: %s", error.message)
-        return None
-
-
-def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known: Set[BackupId]) -> bool:
-    """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
-    if store.has_stale_listings():
-        # Two listings may differ for a week, so no retry would help. Garbage collection corrects the record.
-        return False
-
-    def may_be_ours(session: BackupId) -> bool:
-        try:
-            tombstone = state.read_tombstone(store, site, session)
-        except DataCorrupt:
-            return True
-        return tombstone is None or tombstone.volume_id == volume_id
-
-    return any(map_parallel(may_be_ours, (each for each, _ in state.list_tombstones(store, site) if each not in known)))
-
-
-def _open_sessions(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
-    """Yield the volume's open sessions, and those with an unreadable intent, which may belong to any volume."""
-    for session, intent in _read_open_intents(store, site):
-        if layout.is_backup_id(session) and (intent is None or intent.volume_id == volume_id):
-            yield BackupId(session)
-
-
-def _read_open_intents(store: ObjectStore, site: str) -> Iterator[tuple[str, SessionIntent | None]]:
-    """Yield running sessions and readers with their intents; None for an intent that cannot be read."""
-    for session, intent in _read_intents(store, site, state.list_unfinished(store, site)):
-        if intent is None or not intent.is_closed:
-            yield session, intent
-
-
-def _read_intents(store: ObjectStore, site: str, sessions: Iterable[str]) -> Iterator[tuple[str, SessionIntent | None]]:
-    """Yield those of the sessions that have an intent, open or closed; with None if it cannot be read."""
-
-    def read(session: str) -> list[tuple[str, SessionIntent | None]]:
-        try:
-            intent = state.read_stored_intent(store, site, session)
-        except DataCorrupt as error:
-            log.warning("an intent cannot be read: %s", error.message)
-            return [(session, None)]
-        return [] if intent is None else [(session, intent)]
-
-    return chain.from_iterable(map_parallel(read, sessions))
-
 
 Volume = tuple[str, VolumeId]
 """A volume at one site. Only its own backups share chunks."""
@@ -263,7 +119,7 @@ def list_bank(store: ObjectStore) -> BankInventory:
     for site in sites:
         inventory.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
         journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
-        _list_backup_objects(store, layout.backups_prefix(site), inventory)
+        _add_backup_objects(redundancy.list_both(store, layout.backups_prefix(site)), inventory)
         inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
         prefix = layout.folder(site, "seals")
         # The first copy comes last: a VOID commit record has no second copy, and its age matters.
@@ -285,16 +141,16 @@ def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[Sess
             yield SessionRef(site, session)
 
 
-def _find_voided(store: ObjectStore, inventory: BankInventory) -> Iterator[CommitKey]:
+def _find_voided(store: ObjectStore, inventory: BankInventory, but: Collection[CommitKey] = ()) -> Iterator[CommitKey]:
     """Yield the sessions for `BankInventory.voided`. Sends a GET for each that has both a tombstone and parts."""
-    keys = [key for key in inventory.parts if key.session in inventory.tombs]
+    keys = [key for key in inventory.parts if key.session in inventory.tombs and key not in but]
     return compress(keys, map_parallel(partial(is_voided, store), keys))
 
 
 def _add_intents(store: ObjectStore, sites: Iterable[str], inventory: BankInventory) -> None:
     for site in sites:
         sessions = (session for session, _ in state.list_intents(store, site))
-        for session, intent in _read_intents(store, site, sessions):
+        for session, intent in state.read_intents(store, site, sessions):
             if intent is None or not intent.is_closed:
                 inventory.intents[site, session] = intent
             elif intent.volume_id is not None:
@@ -306,7 +162,7 @@ def find_gc_blockers(store: ObjectStore) -> tuple[list[SessionRef], int]:
     unfinished: list[SessionRef] = []
     pins = 0
     for site in state.list_sites(store):
-        for session, intent in _read_open_intents(store, site):
+        for session, intent in state.read_open_intents(store, site):
             if intent is None:
                 continue
             if intent.volume_id is None:
@@ -317,22 +173,56 @@ def find_gc_blockers(store: ObjectStore) -> tuple[list[SessionRef], int]:
     return unfinished, pins
 
 
-def list_volume(store: ObjectStore, volume: Volume) -> BankInventory:
-    """List the objects of one volume. Sessions without index parts appear only if a deletion record names them."""
-    site, volume_id = volume
+def list_for_deletion(store: ObjectStore, deleted: Sequence[CommitKey]) -> BankInventory:
+    """List the objects of the volumes of these deleted backups of one site. Sessions without index parts appear only
+    if a deletion record names them."""
+    site = deleted[0].site
+    volume_ids = sorted({key.volume_id for key in deleted})
     inventory = BankInventory()
-    inventory.rolls[volume] = dict(read_deletion_records(store, site, volume_id))
-    _list_backup_objects(store, layout.backups_prefix(site, volume_id), inventory)
-    for record in inventory.rolls[volume].values():
-        inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
+    found = map_parallel(lambda each: dict(read_deletion_records(store, site, each)), volume_ids, PARALLEL_REQUESTS)
+    for volume_id, records in zip(volume_ids, found, strict=True):
+        inventory.rolls[site, volume_id] = records
+        for record in records.values():
+            inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
+    _add_backup_objects(_list_volumes(store, site, volume_ids), inventory)
+    inventory.journals = set(_sessions_below(store, site, layout.folder(site, "journal")))
     inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
     _add_intents(store, state.list_sites(store), inventory)
-    inventory.voided = set(_find_voided(store, inventory))
+    # A session that is being deleted now counts as deleted, also if a full store has kept its old tombstone.
+    inventory.voided = set(_find_voided(store, inventory, but=set(deleted)))
     return inventory
 
 
-def _list_backup_objects(store: ObjectStore, prefix: str, inventory: BankInventory) -> None:
-    for row in redundancy.list_both(store, prefix):
+def list_described(store: ObjectStore, site: str) -> Collection[CommitKey]:
+    """Return the sessions of a site that have a manifest, index parts or stamps."""
+    inventory = BankInventory()
+    _add_backup_objects(_list_prefixes(store, [layout.backups_prefix(site)]), inventory)
+    return inventory.parts.keys()
+
+
+def list_descriptions(store: ObjectStore, backups: Sequence[CommitKey]) -> Iterator[str]:
+    """Yield the keys of the manifests, index parts and stamps of these backups of one site, in both copies."""
+    wanted = {layout.backup_prefix(*key) for key in backups}
+    prefix_length = len(layout.backup_prefix(*backups[0]))
+    for row in _list_volumes(store, backups[0].site, sorted({key.volume_id for key in backups})):
+        name = layout.first_copy(row.key)
+        prefix = name[:prefix_length]
+        if prefix in wanted and layout.is_session_object(prefix, name):
+            yield row.key
+
+
+def _list_volumes(store: ObjectStore, site: str, volume_ids: Iterable[VolumeId]) -> Iterator[ListingRow]:
+    return _list_prefixes(store, [layout.backups_prefix(site, each) for each in volume_ids])
+
+
+def _list_prefixes(store: ObjectStore, prefixes: Sequence[str]) -> Iterator[ListingRow]:
+    both = redundancy.both_keys(*prefixes)
+    for rows in map_parallel(lambda prefix: list(store.list_keys(prefix)), both, PARALLEL_REQUESTS):
+        yield from rows
+
+
+def _add_backup_objects(rows: Iterable[ListingRow], inventory: BankInventory) -> None:
+    for row in rows:
         parsed = layout.parse_backup_object(layout.first_copy(row.key))
         backup = parsed.backup if parsed else layout.parse_stamps(row.key)
         if backup is None:

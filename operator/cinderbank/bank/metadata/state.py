@@ -3,10 +3,13 @@ an object is lost or damaged, the second one is read (`bank.store.redundancy`)."
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import logging
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
+from itertools import chain
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
@@ -19,11 +22,14 @@ from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import (
     MAX_CONTROL_BYTES,
+    MAX_DELETE_KEYS,
     DataWithheld,
     ListingRow,
     ObjectStore,
+    batched,
     delete_or_raise,
     is_empty,
+    map_parallel,
 )
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.errors import (
@@ -37,6 +43,8 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
+
+log = logging.getLogger(__name__)
 
 COMMIT_DAMAGED = "damaged"
 MAX_SITES = 4096
@@ -120,6 +128,16 @@ def end_intent(store: ObjectStore, key: CommitKey) -> None:
         with suppress(StoreFull):  # an intent that stays open only pins more
             store.put(name, SessionIntent(key.volume_id, is_closed=True).dump())
     delete_or_raise(store, [layout.heartbeat(*key.session)])
+
+
+def end_intents(store: ObjectStore, keys: Sequence[CommitKey]) -> None:
+    """Like `end_intent`, for many sessions."""
+    if store.has_stale_listings():
+        map_parallel(partial(end_intent, store), keys)
+        return
+    names = chain.from_iterable((layout.intent(*key.session), layout.heartbeat(*key.session)) for key in keys)
+    for batch in batched(names, MAX_DELETE_KEYS):
+        delete_or_raise(store, batch)
 
 
 def _may_be_open(store: ObjectStore, key: CommitKey) -> bool:
@@ -419,6 +437,27 @@ def list_unfinished(store: ObjectStore, site: str) -> list[str]:
     ended = {key.backup_id for key in keys if key is not None}
     ended.update(session for session, _ in list_tombstones(store, site))
     return [session for session in sessions if session not in ended]
+
+
+def read_open_intents(store: ObjectStore, site: str) -> Iterator[tuple[str, SessionIntent | None]]:
+    """Yield running sessions and readers with their intents; None for an intent that cannot be read."""
+    for session, intent in read_intents(store, site, list_unfinished(store, site)):
+        if intent is None or not intent.is_closed:
+            yield session, intent
+
+
+def read_intents(store: ObjectStore, site: str, sessions: Iterable[str]) -> Iterator[tuple[str, SessionIntent | None]]:
+    """Yield those of the sessions that have an intent, open or closed; with None if it cannot be read."""
+
+    def read(session: str) -> list[tuple[str, SessionIntent | None]]:
+        try:
+            intent = read_stored_intent(store, site, session)
+        except DataCorrupt as error:
+            log.warning("an intent cannot be read: %s", error.message)
+            return [(session, None)]
+        return [] if intent is None else [(session, intent)]
+
+    return chain.from_iterable(map_parallel(read, sessions))
 
 
 def list_attempts(store: ObjectStore, prefix: str) -> set[int]:

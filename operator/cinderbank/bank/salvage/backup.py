@@ -26,7 +26,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import CommitRecord
 from cinderbank.bank.layout import AttemptRef, CommitKey
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.adjacent_backups import AdjacentBackups
 from cinderbank.bank.salvage.index import IndexSalvage

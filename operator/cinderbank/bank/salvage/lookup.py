@@ -11,7 +11,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, is_empty

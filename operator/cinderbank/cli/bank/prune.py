@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from zoneinfo import ZoneInfo
 
 from cinderbank.api.volume_backup_policy import RetentionSpec
@@ -13,7 +14,9 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.runs import read_server
 from cinderbank.bank.data.reader import find_chunks
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import (
     LISTINGS_ARE_CURRENT,
@@ -22,7 +25,6 @@ from cinderbank.cli.bank.arguments import (
     open_for_maintenance,
     resolve_volume_ids,
 )
-from cinderbank.cli.bank.delete import delete_until_done
 from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT
 from cinderbank.cli.bank.import_owner import OWNER
 from cinderbank.cli.bank.prune_owner import PrunerOptions, identify_pruner
@@ -103,15 +105,9 @@ def prune(arguments: PruneOptions) -> int:
             deleted_at = max(filter(None, (at for _, at in state.list_tombstones(bank.store, bank.site))), default=None)
             rules = replace(rules, max_deletes_per_run=default_delete_limit(list(backups.values()), deleted_at))
         verdicts = _plan_retention(bank, backups, rules, zone)
-        to_delete = [BackupId(each.child.name) for each in verdicts if not each.kept]
-        if to_delete and arguments.yes:
-            bank.require_writable()
-            require_consistent_store(bank)
-            for backup_id in to_delete:
-                delete_until_done(bank, bank.site, backup_id)
-                formats.say(f"deleted {backup_id}")
-            if bank.store.has_stale_listings():
-                formats.say(DEFERRED_SPACE_HINT)
+        to_delete = [CommitKey(*backups[each.child.name].key) for each in verdicts if not each.kept]
+        if arguments.yes:
+            _delete(bank, to_delete)
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
@@ -122,6 +118,24 @@ def prune(arguments: PruneOptions) -> int:
         return DAMAGED if any(not each.is_locked for each in unusable) else UNCHECKED
     is_behind = arguments.max_deletes is None and any(RetentionReason.DELETES_LIMITED in each.why for each in verdicts)
     return TRY_AGAIN if is_behind and arguments.yes else OK
+
+
+def _delete(bank: StoredBank, backups: Sequence[CommitKey]) -> None:
+    """Delete these backups. An earlier prune may have been interrupted, so there can be work without any."""
+    unfinished = [] if bank.read_only else bank.unfinished_deletions()
+    if not backups and not unfinished:
+        return
+    bank.require_writable()
+    require_consistent_store(bank)
+    new = {key.backup_id for key in backups}
+
+    def report(backup_id: BackupId) -> None:
+        if backup_id in new:
+            formats.say(f"deleted {backup_id}")
+
+    bank.delete_all(sorted({*backups, *unfinished}), report)
+    if bank.store.has_stale_listings():
+        formats.say(DEFERRED_SPACE_HINT)
 
 
 def _parse_retention(arguments: PruneOptions) -> retention.RetentionRules:
@@ -183,8 +197,8 @@ def _plan_retention(
         }
         if not (unchecked := newest - checked):
             return verdicts
-        for backup_id in unchecked:
-            chunks = _find_chunks(bank, BackupId(backup_id))
+        ids = [BackupId(each) for each in sorted(unchecked)]
+        for backup_id, chunks in zip(ids, map_parallel(partial(_find_chunks, bank), ids), strict=True):
             row = backups[backup_id]
             if not chunks.is_whole:
                 timed_out = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"

@@ -247,7 +247,9 @@ def test_sealed_ones_are_not_discarded_and_unknown_ones_are_gone() -> None:
 
 def test_deletion_takes_bounded_steps_and_spares_foreign_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cinderbank.bank.maintenance.deletion.MAX_DELETE_KEYS", 1)
+    monkeypatch.setattr("cinderbank.bank.maintenance.freeing.MAX_DELETE_KEYS", 1)
     monkeypatch.setattr("cinderbank.bank.maintenance.deletion.BATCHES_PER_CALL", 1)
+    monkeypatch.setattr("cinderbank.bank.maintenance.freeing.BATCHES_PER_CALL", 1)
     store = MemoryStore()
     bank = back_up(store, sample("trsrt"))
     foreign = layout.backup_prefix(SITE, BACKUP, VOLUME) + "notes.txt"

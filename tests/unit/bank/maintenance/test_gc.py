@@ -333,7 +333,7 @@ def test_leftovers_of_earlier_attempts_go_a_month_after_the_seal() -> None:
 
 @pytest.mark.parametrize("window", [1, 2, 3, 64])
 def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, window: int) -> None:
-    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.WINDOW_CHUNKS", window)
+    monkeypatch.setattr("cinderbank.bank.maintenance.sweep.WINDOW_CHUNKS", window)
     store = deleted_backup()
     for index in range(9):
         store.put(layout.chunk(SITE, OTHER_BACKUP, 3, index), b"x")
@@ -344,7 +344,7 @@ def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, wind
 
 
 def test_a_plan_is_bounded_and_the_rest_goes_in_the_next_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.SweepPlanner.__init__.__defaults__", (2,))
+    monkeypatch.setattr("cinderbank.bank.maintenance.sweep.SweepPlanner.__init__.__defaults__", (2,))
     store = deleted_backup()
     report = run(store)
     assert not report.complete

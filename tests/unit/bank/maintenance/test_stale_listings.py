@@ -13,7 +13,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.maintenance.gc import GcRules
 from cinderbank.bank.maintenance.repair import Repair
-from cinderbank.bank.metadata.inventory import read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.keyring import add_kek, remove_kek
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY

@@ -6,7 +6,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.metadata.inventory import read_deletion_records
+from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from tests.crash.bank.whole_bank import DAY, DISK, PARIS, WholeBank, chunks, numbered
 from tests.sweeps import sampled
 from tests.unit.bank.verify.test_unreadable_chunks import KEK, intact, own_chunks

@@ -12,6 +12,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.lineage import OBJECT_TAG
 from tests.fakes.backups import NOW, SITE, VOLUME, bank_on, sample, write_chunks
@@ -115,3 +116,20 @@ def test_the_last_complete_set_of_a_server_stays(nights, prune):
     assert "prune all volumes together" in prune(f"--keep-last 1 --volume {VOLUME} --yes", 64)[1].err
     left, said = prune("--keep-last 1 --yes")
     assert left == ids[2:] and "WholeServer" in said.out
+
+
+def test_the_requests_for_each_deletion_do_not_grow_with_the_bank(nights, prune, s3):
+    requests = {}
+    for volume_id, count in ((VOLUME, 15), (OTHER, 60)):
+        nights(range(count), volume_id)
+        before = len(s3.store.requests)
+        prune("--keep-last 1 --max-deletes 1000 --yes")
+        requests[count] = (len(s3.store.requests) - before) / (count - 1)
+    assert requests[60] <= 1.3 * requests[15]
+
+
+def test_a_prune_with_nothing_to_delete_completes_an_interrupted_one(nights, prune, s3):
+    first, second = nights([0, 1])
+    s3.store.put(layout.tombstone(SITE, first), Tombstone(VOLUME, TombstoneCause.DELETING).dump())
+    assert prune("--keep-last 1 --yes")[0] == [second]
+    assert [key for key in s3.store.objects if first in key] == [layout.tombstone(SITE, first)]
