@@ -13,6 +13,9 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
+from cinderbank.docstrings import field_docstrings
+from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
+
 ENV_PREFIX = "CINDERBANK_"
 
 # For a Service named "cinderbank-x", the kubelet sets CINDERBANK_X_PORT=tcp://... and similar variables in every Pod of
@@ -20,8 +23,6 @@ ENV_PREFIX = "CINDERBANK_"
 _LINK_VARIABLE = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$")
 _LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
 Namespace = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
-ROLE_PATTERN = r"^arn:[A-Za-z0-9:/_+=.@-]+$"
-ENDPOINT_PATTERN = r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$"
 RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={ROLE_PATTERN[1:]}")]
 
 LogFormat = Literal["json", "text"]
@@ -52,7 +53,7 @@ class CephCluster(BaseModel, frozen=True, extra="forbid"):
 class Settings(BaseModel):
     """All settings. Each field is the environment variable CINDERBANK_<NAME IN CAPITALS>."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", use_attribute_docstrings=True)
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     namespaces: tuple[Namespace, ...] = ()
     """Comma-separated list of namespaces to serve. If empty, the operator serves the whole cluster. With a list, it
@@ -225,7 +226,7 @@ def render_settings_reference() -> str:
 
 
 def _setting_description(field: str) -> str:
-    return (Settings.model_fields[field].description or "").replace("\n", " ")
+    return field_docstrings(Settings).get(field, "").replace("\n", " ")
 
 
 def _format_default(value: object) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -28,6 +28,7 @@ from pydantic import (
     TypeAdapter,
     ValidationError,
     WithJsonSchema,
+    create_model,
     model_validator,
 )
 from pydantic.json_schema import JsonSchemaValue
@@ -35,6 +36,7 @@ from pydantic_core import PydanticCustomError
 from pydantic_core.core_schema import CoreSchema, no_info_after_validator_function
 
 from cinderbank import facts
+from cinderbank.docstrings import inherit_docstrings
 from cinderbank.durations import read_duration
 from cinderbank.errors import BrokenInvariant, InvalidSpec
 
@@ -61,7 +63,7 @@ class ApiModel(BaseModel):
         extra="ignore",
         frozen=True,
         from_attributes=True,
-        use_attribute_docstrings=True,
+        defer_build=True,  # a command uses few of the models that it imports
     )
 
     rules: ClassVar[tuple[dict[str, str], ...]] = ()
@@ -103,6 +105,16 @@ class ApiModel(BaseModel):
         """Convert to a dataclass whose fields have the same names."""
         found: T = type_adapter(kind).validate_python(self.model_dump())
         return found
+
+
+def model_with_fields_of(
+    source: type[ApiModel], fields: Container[str], name: str, doc: str | None = None
+) -> type[ApiModel]:
+    """Return a new model with these fields of `source`, in its order and with its descriptions."""
+    copies: dict[str, Any] = {key: (it.annotation, it) for key, it in source.model_fields.items() if key in fields}
+    model: type[ApiModel] = create_model(name, __base__=ApiModel, __module__=source.__module__, __doc__=doc, **copies)
+    inherit_docstrings(model, source)
+    return model
 
 
 type_adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)

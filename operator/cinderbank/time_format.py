@@ -1,4 +1,4 @@
-"""Formats the times in text for people: tables, plans, messages, conditions and Events."""
+"""Formats the times in text for people (tables, plans, messages, conditions and Events), and reads recorded ones."""
 
 from __future__ import annotations
 
@@ -14,3 +14,14 @@ def format_time(moment: datetime, zone: tzinfo | None = UTC) -> str:
     """
     text = moment.astimezone(zone).isoformat(sep=" ", timespec="seconds")
     return text.replace("+00:00", "Z")
+
+
+def parse_time_or_none(value: object) -> datetime | None:
+    """Return the time of an ISO 8601 text that has an offset, in UTC; None for any other value."""
+    if not isinstance(value, str):
+        return None
+    try:
+        found = datetime.fromisoformat(value)
+        return found.astimezone(UTC) if found.tzinfo is not None else None
+    except (ValueError, OverflowError):
+        return None

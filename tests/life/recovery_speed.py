@@ -5,11 +5,11 @@ from collections import Counter
 
 import requests
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.client.advice import has_failed, is_reserved, is_stalled
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
 from cinderbank.mappings import deep_merge
+from cinderbank.size_format import format_binary_size
 from tests.life import cluster_restore
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster_restore import DATA, RESTORE

@@ -15,7 +15,6 @@ from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS, MAX_
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.facts import VolumeId
 from cinderbank.model import (
     AGE_COLUMN,
@@ -40,6 +39,7 @@ from cinderbank.model import (
     parse_duration,
     rule,
 )
+from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.ports.bank import CatalogFilter
 
 MAX_CATALOG_ENTRIES = 10_000

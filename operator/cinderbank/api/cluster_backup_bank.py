@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import Field, create_model
+from pydantic import Field
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.protection_status import RetainedVolume
@@ -27,6 +27,7 @@ from cinderbank.model import (
     ShortText,
     Time,
     condition_path,
+    model_with_fields_of,
     rule,
 )
 from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
@@ -85,15 +86,7 @@ class ClusterCredentialsRef(ApiModel):
 if TYPE_CHECKING:
     _PolicyFields = VolumeBackupPolicySpec
 else:
-    _PolicyFields = create_model(
-        "_PolicyFields",
-        __base__=ApiModel,
-        **{
-            name: (it.annotation, it)
-            for name, it in VolumeBackupPolicySpec.model_fields.items()
-            if name in _POLICY_FIELDS
-        },
-    )
+    _PolicyFields = model_with_fields_of(VolumeBackupPolicySpec, _POLICY_FIELDS, "_PolicyFields")
 
 
 class DefaultPolicy(_PolicyFields):

@@ -12,6 +12,7 @@ from pydantic_core import core_schema
 
 from cinderbank import kube_yaml
 from cinderbank.api.kinds import ALL_RESOURCES
+from cinderbank.docstrings import field_docstrings
 from cinderbank.model import (
     CATEGORY,
     CEL_RULES_KEY,
@@ -124,6 +125,15 @@ def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
 
 
 class _OpenApi3Generator(GenerateJsonSchema):
+    def model_schema(self, schema: core_schema.ModelSchema) -> JsonSchemaValue:
+        """Describe each field by its docstring, unless it has an explicit description."""
+        result = super().model_schema(schema)
+        fields = schema["cls"].model_fields
+        for name, text in field_docstrings(schema["cls"]).items():
+            if name in fields and fields[name].description is None:
+                result["properties"][fields[name].alias]["description"] = text
+        return result
+
     def nullable_schema(self, schema: core_schema.NullableSchema) -> JsonSchemaValue:
         """Return the schema of the inner type, because Kubernetes omits a field instead of setting it to null."""
         return self.generate_inner(schema["schema"])

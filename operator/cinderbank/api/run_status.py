@@ -39,6 +39,7 @@ from cinderbank.runs.pvc.interface import AccessMode, ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.metadata import MAX_KEY_CHARACTERS, MAX_OMITTED_KEYS
 from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, RunReport
 from cinderbank.runs.transport.traits import traits_of
+from cinderbank.size_format import format_binary_size
 
 MAX_TEMPORARIES = 64
 
@@ -415,8 +416,6 @@ INITIAL_STATUS = {"phase": Phase.PENDING.value, "conditions": INITIAL_CONDITIONS
 
 # Progress as users see it: percent, rate, remaining time, and the text of the column Progress
 
-_UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
-
 
 def transfer_progress_status(seen: TransferProgress) -> ProgressStatus:
     """Convert a job's progress to status.progress. Negative or non-finite values become 0 or are omitted."""
@@ -468,15 +467,6 @@ def _format_summary(percent: int, rate: int, eta_seconds: int | None) -> str:
         if eta_seconds is not None:
             parts.append(f"ETA {format_short_duration(eta_seconds)}")
     return "  ".join(parts)
-
-
-def format_binary_size(count: int) -> str:
-    """Format a number of bytes, for example 1536 as `1.5 KiB`. Values of 10 or more have no decimals."""
-    value, unit = float(count), 0
-    while value >= 1024 and unit < len(_UNITS) - 1:
-        value, unit = value / 1024, unit + 1
-    digits = 0 if unit == 0 or value >= 10 else 1
-    return f"{value:.{digits}f} {_UNITS[unit]}"
 
 
 def format_short_duration(seconds: int) -> str:

@@ -35,6 +35,7 @@ from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
 from cinderbank.model import ApiCondition, ApiModel, Conditions, Time
 from cinderbank.runs.state import Phase
+from cinderbank.time_format import parse_time_or_none
 
 Model = TypeVar("Model", bound=ApiModel)
 Spec = TypeVar("Spec", bound=ApiModel)
@@ -60,16 +61,6 @@ def raw_json(part: ApiModel | None) -> Mapping[str, Any]:
     """Return the JSON behind a view, with the fields that its model does not know; empty for None."""
     found: object = part
     return found.json if isinstance(found, _View) else {} if part is None else part.dump()
-
-
-def parse_time_or_none(value: object) -> datetime | None:
-    if not isinstance(value, str):
-        return None
-    try:
-        found = datetime.fromisoformat(value)
-        return found.astimezone(UTC) if found.tzinfo is not None else None
-    except (ValueError, OverflowError):
-        return None
 
 
 class ObjectMeta(ApiModel):

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import Field, PrivateAttr, ValidationError, create_model
+from pydantic import Field, PrivateAttr, ValidationError
 
 from cinderbank.api.unsupported_fields import PolicyVerify, VerifyStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec
@@ -36,6 +36,7 @@ from cinderbank.model import (
     VolumeUUID,
     condition_path,
     exactly_one_rule,
+    model_with_fields_of,
     parse_duration,
     rule,
     uuid_checks,
@@ -375,15 +376,11 @@ class TemplateMetadata(ApiModel):
 if TYPE_CHECKING:
     TemplateSpec = VolumeBackupSpec
 else:
-    TemplateSpec = create_model(
+    TemplateSpec = model_with_fields_of(
+        VolumeBackupSpec,
+        VolumeBackupSpec.model_fields.keys() - PER_BACKUP_FIELDS,
         "TemplateSpec",
-        __base__=ApiModel,
-        __doc__="The spec of a VolumeBackup, without source, server, set, cancel, hold and backupID.",
-        **{
-            name: (field.annotation, field)
-            for name, field in VolumeBackupSpec.model_fields.items()
-            if name not in PER_BACKUP_FIELDS
-        },
+        "The spec of a VolumeBackup, without source, server, set, cancel, hold and backupID.",
     )
 
 

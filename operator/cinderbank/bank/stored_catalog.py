@@ -60,13 +60,16 @@ class StoredCatalog:
         volumes = tuple(tuple(key for *_, key in own) for own in sorted(by_volume.values(), reverse=True))
         return NewestBackups(tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(skipped), volumes)
 
-    def look(self, key: PointKey, store: ObjectStore | None = None) -> ReadableBackup | UnreadableBackup | None:
-        """Describe a backup, or return None if it is void or was deleted. Pass a `store` to limit the time."""
+    def look(
+        self, key: PointKey, store: ObjectStore | None = None, commit: state.StoredCommit | None = None
+    ) -> ReadableBackup | UnreadableBackup | None:
+        """Describe a backup, or return None if it is void or was deleted. Pass a `store` to limit the time, and the
+        backup's `commit` record to save a request."""
         self._bank.open()
         store = self._bank.store if store is None else store
         try:
             keys = self._bank.keys
-            if (committed := state.read_ok_commit(store, *key)) is None:
+            if (committed := commit or state.read_ok_commit(store, *key)) is None:
                 return None
             manifest = state.read_committed_manifest(store, committed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.api.view import (
     BackupBank,
     RunView,
@@ -15,7 +14,6 @@ from cinderbank.api.view import (
     VolumeBackupPolicy,
     VolumeRestore,
     VolumeStandby,
-    parse_time_or_none,
     view_by_kind,
 )
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
@@ -38,7 +36,8 @@ from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
 from cinderbank.mappings import value_at
 from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
-from cinderbank.time_format import format_time
+from cinderbank.size_format import format_binary_size
+from cinderbank.time_format import format_time, parse_time_or_none
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,16 +9,7 @@ from datetime import UTC, datetime
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.run_status import format_short_duration
-from cinderbank.api.view import (
-    EPOCH,
-    BackupBank,
-    RecoveryPoint,
-    RunView,
-    VolumeBackup,
-    VolumeRestore,
-    parse_time_or_none,
-    view_by_kind,
-)
+from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, RunView, VolumeBackup, VolumeRestore, view_by_kind
 from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.cli.cluster import suggest
 from cinderbank.cli.option_types import ClusterOptions
@@ -32,7 +23,7 @@ from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.mappings import value_at
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
-from cinderbank.time_format import format_time
+from cinderbank.time_format import format_time, parse_time_or_none
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 MAX_RECENT = 10

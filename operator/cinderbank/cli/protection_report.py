@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.client.protection import PROTECTED, PvcVerdict, recovery_command
 from cinderbank.client.pvc.retained_volumes import Retained
 from cinderbank.errors import format_names
+from cinderbank.size_format import format_binary_size
 
 LABEL_WIDTH = 17
 MAX_NAMES = 50

@@ -4,6 +4,7 @@ modules, so that only the chosen command is imported, and a job loads neither ko
 from __future__ import annotations
 
 import gc
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from importlib import import_module
@@ -187,6 +188,7 @@ def load(name: str) -> Command[Any]:
 @contextmanager
 def fast_imports() -> Iterator[None]:
     """Exempt the modules imported in the block from Python's garbage collector, which cuts start-up time by 25 %."""
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # numpy would start a thread for each core, which we never use
     gc.disable()
     try:
         yield

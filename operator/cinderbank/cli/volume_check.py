@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.bank_status import CatalogStatus
-from cinderbank.api.view import BackupBank, or_empty, parse_time_or_none
+from cinderbank.api.view import BackupBank, or_empty
 from cinderbank.backup.root_disk import root_disk_of
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.backends.interface import Backend
@@ -25,6 +25,7 @@ from cinderbank.facts import ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.paths import pvc_path
 from cinderbank.lineage import is_root_disk_id
 from cinderbank.policy.volume_selection import TRANSIENT_STATUSES
+from cinderbank.time_format import parse_time_or_none
 
 
 @dataclass

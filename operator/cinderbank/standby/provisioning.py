@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeFacts, size_gib
@@ -19,6 +18,7 @@ from cinderbank.standby.progress import with_volume, without_delta
 from cinderbank.standby.requests import RECHECK_SECONDS, EntryAndStep, create_volume_step, wait_or_fail, with_next_name
 from cinderbank.standby.state import copy_with, with_failure
 from cinderbank.standby.steps import TagVolume
+from cinderbank.time_format import parse_time_or_none
 
 DATA_TIME_TAG = f"{STANDBY_TAG}-data-time"
 """Snapshot time of the last backup that a restore was allowed to write. It outlives the VolumeStandby."""

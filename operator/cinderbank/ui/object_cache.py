@@ -24,7 +24,6 @@ from cinderbank.api.view import (
     VolumeBackup,
     VolumeRestore,
     or_empty,
-    parse_time_or_none,
     view_by_kind,
 )
 from cinderbank.api.volume_backup import PvcSource
@@ -41,6 +40,7 @@ from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.lineage import CONSISTENT_TAG
 from cinderbank.policy.volume_selection import POLICY_LABEL
+from cinderbank.time_format import parse_time_or_none
 from cinderbank.ui.retained_cache import RetainedCache
 
 WATCH_SECONDS = 10

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster, parse_credentials, title
@@ -20,6 +19,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.model import ObjectName
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
+from cinderbank.size_format import format_binary_size
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, suggested_credentials
 

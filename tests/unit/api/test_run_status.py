@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.api.run_status import format_binary_size, format_short_duration, transfer_progress_status
+from cinderbank.api.run_status import format_short_duration, transfer_progress_status
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
@@ -33,6 +33,7 @@ from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlac
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.pvc.interface import PvcVolume, VolumeMode
 from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunReport, StepIntent, TempResource, Transport
+from cinderbank.size_format import format_binary_size
 
 NOW = datetime(2026, 11, 22, 20, 0, 0, 123456, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.metadata
 import os
 import shlex
 import subprocess
@@ -50,11 +51,19 @@ def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_pa
     assert (tmp_path / "-key").exists()
 
 
+NOT_FOR_A_BANK = "kopf kubernetes openstack rich minio.api cinderbank.config cinderbank.api cinderbank.jobs"
+
+
 @pytest.mark.parametrize(
     ("name", "unneeded"),
     [
         ("job", "kopf kubernetes openstack"),
-        ("bank list", "kopf kubernetes openstack rich"),
+        ("bank list", f"{NOT_FOR_A_BANK} cinderbank.model numpy"),
+        ("bank stats", f"{NOT_FOR_A_BANK} cinderbank.model numpy"),
+        ("bank check", f"{NOT_FOR_A_BANK} cinderbank.model"),
+        ("bank export", NOT_FOR_A_BANK),
+        ("bank import", NOT_FOR_A_BANK),
+        ("bank verify-store", NOT_FOR_A_BANK),
         ("restore", "kopf openstack"),
     ],
 )
@@ -66,6 +75,28 @@ def test_a_command_imports_only_what_it_needs(name, unneeded):
         f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in registry.documented_commands() if each != name
     }
     assert {*unneeded.split(), *others}.isdisjoint(loaded)
+
+
+def test_prune_loads_no_cluster_client_and_builds_no_model_before_it_uses_one():
+    code = (
+        "import sys; from cinderbank.cli import registry; registry.load('bank prune'); from cinderbank.model import ApiModel;"
+        "print('kubernetes' in sys.modules, [it.__name__ for it in ApiModel.__subclasses__() if it.__pydantic_complete__])"
+    )
+    path = os.pathsep.join(filter(None, sys.path))
+    loads_client, built = subprocess.check_output(
+        [sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True
+    ).split(" ", 1)
+    assert loads_client == "False"
+    assert "VolumeBackupPolicySpec" not in built
+
+
+def test_a_program_that_has_imported_the_store_can_still_use_the_client_of_minio():
+    code = (
+        "import cinderbank.stores.s3.store, minio; from minio import Minio; print(Minio.__module__, minio.__version__)"
+    )
+    path = os.pathsep.join(filter(None, sys.path))
+    found = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
+    assert found == ["minio.api", importlib.metadata.version("minio")]
 
 
 def test_every_fault_of_a_key_is_a_refusal_of_the_bank():

@@ -8,7 +8,7 @@ An ID that was drawn while a clock was ahead is out of that order; `start_rank` 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
@@ -21,6 +21,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog.backup import MAX_CLOCK_SKEW
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.damage_reports import Damage
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store.interface import ListingRow, ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
@@ -30,6 +31,8 @@ MAX_ID_CLOCK_SKEW = MAX_CLOCK_SKEW
 """The same limit applies to the time in an ID."""
 MAX_LEAD_OVER_COMMIT = timedelta(minutes=15)
 """A backup begins before it is committed, and S3 refuses a client whose clock differs by more than this."""
+READERS = 32
+"""The number of commit records or manifests that are read at once."""
 _BY_ID = attrgetter("backup_id")
 _TO_BASE_32 = str.maketrans(layout.CROCKFORD, "0123456789abcdefghijklmnopqrstuv")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -60,6 +63,14 @@ class CatalogEntry:
     locked_until: datetime | None = None
     committed_at: datetime | None = field(default=None, compare=False)
     """When the store received the commit record. Only `list_newest_first` sets it."""
+    commit: state.StoredCommit | None = field(default=None, compare=False, repr=False)
+    """The record, which names the manifest. None if it is unreadable."""
+
+    def health(self, damage: Damage) -> str:
+        """Return OK, Degraded or Unreadable."""
+        if self.problem is not None:
+            return "Unreadable"
+        return "Degraded" if damage.has_backup(self.site, self.backup_id) else "OK"
 
 
 def begun_at(backup_id: str) -> datetime:
@@ -175,11 +186,18 @@ def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
         size_bytes=record.size_bytes,
         stored_bytes=record.stored_bytes,
         locked_until=record.locked_until,
+        commit=committed,
     )
 
 
+def _read_entries(store: ObjectStore, keys: Iterable[CommitKey]) -> Iterator[CatalogEntry | None]:
+    """Yield `read_entry` of each key, in order. Reads at most `READERS` keys ahead."""
+    with closing(run_parallel((partial(read_entry, store, key) for key in keys), READERS)) as reading:
+        yield from map(Future.result, reading)
+
+
 def list_oldest_first(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CatalogEntry]:
-    yield from filter(None, (read_entry(store, key) for key in list_backup_keys(store, wanted)))
+    yield from filter(None, _read_entries(store, list_backup_keys(store, wanted)))
 
 
 def list_newest_first(
@@ -189,8 +207,9 @@ def list_newest_first(
     dated = _list_by_corrected_start(store, wanted)
     newest = heapq.nlargest(limit + 1, dated, key=lambda each: start_rank(each[0].backup_id, each[1], now))
     found = []
-    for key, committed_at in newest[:limit]:
-        if (entry := read_entry(store, key)) is not None:
+    entries = _read_entries(store, (key for key, _ in newest[:limit]))
+    for (key, committed_at), entry in zip(newest[:limit], entries, strict=True):
+        if entry is not None:
             begun = corrected_start(key.backup_id, committed_at) or entry.begun
             found.append(replace(entry, begun=begun, committed_at=committed_at))
     return found, len(newest) > limit
@@ -211,7 +230,6 @@ MAX_COUNTED_BACKUPS = 100_000
 """Limit for the commit records that `count_backups` lists, with 200 requests. For a larger bank it reports this number
 and no newest backup, because S3 lists from the oldest on."""
 MAX_READS_PER_COUNT = 1000
-READERS = 8
 
 
 @dataclass(slots=True)

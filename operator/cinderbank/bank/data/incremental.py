@@ -105,7 +105,7 @@ def open_base(
             return None
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
         listing = ChunkListing(store, reads_all_headers=store.has_stale_listings())
-        listing.prefetch(manifest.sessions)
+        listing.prefetch(manifest.sessions, keys)
         return BaseBackup(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
     except UNREADABLE_ERRORS as error:
         log.warning("backup %s cannot be the base of an incremental backup: %s", ref.backup_id, error.message)

@@ -11,13 +11,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
-import numpy as np
-
 from cinderbank.bank.format.block_hashes import BLOCK_HASH_BYTES, BlockHashes, hash_blocks
 from cinderbank.bank.format.chunk import HASH_BYTES, Envelope
 from cinderbank.bank.format.index import MAX_PATCHES, MAX_WIDE_PART_ENTRIES, Geometry, StoredObject
 from cinderbank.bank.format.patch import Patch, make_patch
 from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.store.interface import Buffer
 
 BLOCK_BYTES = 8 << 10

@@ -13,14 +13,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
-import numpy as np
-
 from cinderbank.bank.data.pack_cache import CACHED_FULL_PACKS
 from cinderbank.bank.data.patching import max_pack_bytes
 from cinderbank.bank.data.read_back_calendar import ChunkNumbers, DueWindow, most_reads, window_since_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import StoredChunk
 from cinderbank.bank.format.index import Entry, StoredObject, allocation_column
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.store.redundancy import DAMAGE_ERRORS
 from cinderbank.bank.store.resources import scale_to_budget

@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-
-import numpy as np
-import numpy.typing as npt
+from typing import TypeAlias
 
 from cinderbank.bank.format.index import GROUP_CHUNKS
+from cinderbank.bank.lazy_numpy import np, npt
 
 DEFAULT_READ_BACK_DAYS = 30
 MAX_READ_BACK_DAYS = 365
@@ -25,7 +24,7 @@ MAX_REORDERING = timedelta(days=1)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
-ChunkNumbers = npt.NDArray[np.int64]
+ChunkNumbers: TypeAlias = "npt.NDArray[np.int64]"
 
 
 def most_reads(data_chunks: int) -> int:

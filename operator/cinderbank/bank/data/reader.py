@@ -8,9 +8,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from dataclasses import replace
 from queue import SimpleQueue
 
-import numpy as np
-import numpy.typing as npt
-
 from cinderbank.bank import layout
 from cinderbank.bank.data.pack_cache import Pack, PackCache
 from cinderbank.bank.format import chunk, index
@@ -20,6 +17,7 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.patch import OnPrevious, Patch, PatchBase, apply_patches, decode_pack
 from cinderbank.bank.format.records import DeclaredLock
+from cinderbank.bank.lazy_numpy import np, npt
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
@@ -46,7 +44,7 @@ def find_chunks(reader: BackupReader, *, reads_all_headers: bool = False) -> Chu
     listing = ChunkListing(reader.store, reads_all_headers=reads_all_headers)
     try:
         damage = damage_reports.known_damage(reader.store, reader.manifest.sessions, skips_unreadable=True)
-        listing.prefetch(reader.manifest.sessions)
+        listing.prefetch(reader.manifest.sessions, reader.keys)
         for entry in reader.entries():
             if checked == MAX_CHECKED_CHUNKS:
                 break
@@ -84,14 +82,24 @@ def find_chunks(reader: BackupReader, *, reads_all_headers: bool = False) -> Chu
 class BackupReader:
     """Reads a committed backup. Memory: its manifest, one index part at a time, and a `PackCache`."""
 
-    def __init__(self, store: ObjectStore, site: str, manifest: Manifest, keys: Keyring | None = None) -> None:
+    def __init__(
+        self,
+        store: ObjectStore,
+        site: str,
+        manifest: Manifest,
+        keys: Keyring | None = None,
+        *,
+        index_store: ObjectStore | None = None,
+    ) -> None:
+        """The index is read from `index_store`, which may be a view of `store` with a cache."""
         self._store = store
+        self._index_store = index_store or store
         self._keys = keys_of_backup(keys, manifest.hash_key)
         self._site = site
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
         self.lock: DeclaredLock | None = None
-        """The Object Lock that the commit record declares. Set only by `open` and `of_seal`."""
+        """The Object Lock that the commit record declares. Whoever has read that record sets it."""
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
         self.lines = limiters_of(store)
@@ -242,7 +250,7 @@ class BackupReader:
         key = layout.index_part(self._site, description.backup_id, description.volume_id, ref.attempt, number)
         entries = self.geometry.part_length(number)
         try:
-            return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
+            return read_part_body(self._index_store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
         except DataCorrupt:
             if self._originals_reader is None:
                 raise
@@ -281,6 +289,22 @@ class BackupReader:
         if entry.allocation.bit_count() < index.ALLOCATION_BITS and allocation_map(padded) & ~entry.allocation:
             raise self._chunk_error(entry, f"{key} holds data where the index says zeros")
         return plain
+
+    @contextmanager
+    def decoded_objects(
+        self, full: StoredObject, length: int, packs: Sequence[StoredObject]
+    ) -> Iterator[tuple[Envelope, Buffer, dict[StoredObject, Pack]]]:
+        """Yield a decoder, the `length` bytes of a full object, and the patches of these packs. The caller must compare
+        their hashes. Thread-safe. Raises what `redundancy.DAMAGE_ERRORS` lists."""
+        with self._packs.fetching(packs, self._fetch_pack) as fetched:
+            body = self._store.get(full.key, chunk.max_object_bytes(length))
+        if body is None or any(isinstance(each.exception(), Permanent) for each in fetched):
+            raise DataCorrupt(f"{full.key} or one of its patches cannot be read")
+        patches = {pack: each.result() for pack, each in zip(packs, fetched, strict=True)}
+        with self._acquire_decoder() as envelope:
+            plain = envelope.decode(body, length, full.key)
+            del body
+            yield envelope, plain, patches
 
     def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
         """Return a chunk's patches from `packs`, each checked against the entry. Thread-safe. Raises DataCorrupt."""

@@ -17,8 +17,6 @@ from dataclasses import KW_ONLY, asdict, dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
-import numpy as np
-
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys, max_object_bytes
@@ -40,6 +38,7 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash, StampsRef
 from cinderbank.bank.format.records import Fields, canonical_json, to_json
 from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.object_lock.locks import AttemptLocks

@@ -16,11 +16,11 @@ import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-import numpy as np
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from cinderbank.bank.format.chunk import HASH_BYTES, Envelope, EnvelopeKind, digest
 from cinderbank.bank.format.index import GROUP_CHUNKS, MAX_PATCHES, Geometry, StoredObject
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.errors import DataCorrupt
 

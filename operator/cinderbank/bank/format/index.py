@@ -10,14 +10,12 @@ import hashlib
 import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
-
-import numpy as np
-import numpy.typing as npt
+from typing import Any, NamedTuple, TypeAlias
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, MAX_CHUNK_BYTES, MIN_CHUNK_BYTES, EnvelopeKind
 from cinderbank.bank.layout import MAX_CHUNK_INDEX, AttemptRef
+from cinderbank.bank.lazy_numpy import np, npt
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 
@@ -105,29 +103,24 @@ ENTRY_BYTES = ENTRY.size
 FLAG_HOLE = 1
 _NO_HASH = bytes(32)
 
-ENTRY_COLUMNS = np.dtype(
-    {
-        "names": [
-            "hash",
-            "allocation",
-            "index",
-            "stored_bytes",
-            "session",
-            "attempt",
-            "data_key",
-            "flags",
-            "pack",
-            "reserved",
-        ],
-        "formats": ["V32", "<u8", "<u4", "<u4", "<u2", "<u2", "<u2", "<u2", "<u4", "<u4"],
-    }
-)
+ENTRY_COLUMNS = [
+    ("hash", "V32"),
+    ("allocation", "<u8"),
+    ("index", "<u4"),
+    ("stored_bytes", "<u4"),
+    ("session", "<u2"),
+    ("attempt", "<u2"),
+    ("data_key", "<u2"),
+    ("flags", "<u2"),
+    ("pack", "<u4"),
+    ("reserved", "<u4"),
+]
 """The same fields as a numpy type, to read a whole part at once."""
 
 WIDE_ENTRY = struct.Struct(ENTRY.format + "HHI" * MAX_PATCHES)
 WIDE_ENTRY_BYTES = WIDE_ENTRY.size
-_PATCH_COLUMNS = np.dtype([("session", "<u2"), ("attempt", "<u2"), ("place", "<u4")])
-WIDE_ENTRY_COLUMNS = np.dtype([*ENTRY_COLUMNS.descr, ("patches", _PATCH_COLUMNS, MAX_PATCHES)])
+_PATCH_COLUMNS = [("session", "<u2"), ("attempt", "<u2"), ("place", "<u4")]
+WIDE_ENTRY_COLUMNS: list[Any] = [*ENTRY_COLUMNS, ("patches", _PATCH_COLUMNS, MAX_PATCHES)]
 """With patches, `pack` has session and attempt of the block hashes, and `reserved` their number."""
 
 
@@ -329,7 +322,7 @@ def allocation_column(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArr
     return entry_columns(part, entry_bytes)["allocation"].astype(np.uint64)
 
 
-Numbers = npt.NDArray[np.uint32]
+Numbers: TypeAlias = "npt.NDArray[np.uint32]"
 
 
 def referenced_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Numbers, Numbers]:
@@ -337,7 +330,7 @@ def referenced_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tupl
     attempt`. A pack appears once for each of its chunks. Nothing is validated."""
     rows = rows[rows["flags"] != FLAG_HOLE]
     numbers, owners = [rows["index"]], [rows["session"].astype(np.uint32) << 16 | rows["attempt"]]
-    if rows.dtype == WIDE_ENTRY_COLUMNS:
+    if rows.dtype.itemsize == WIDE_ENTRY_BYTES:
         packs = rows["patches"]
         used = (packs["session"] | packs["attempt"] | packs["place"]) != 0
         numbers.append(((rows["index"] - rows["index"] % GROUP_CHUNKS)[:, None] + (packs["place"] & 0xFF))[used])

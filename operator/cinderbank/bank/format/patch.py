@@ -10,19 +10,17 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
-
-import numpy as np
-import numpy.typing as npt
+from typing import NamedTuple, TypeAlias
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, EnvelopeKind
 from cinderbank.bank.format.index import GROUP_CHUNKS, MAX_PATCHES, Geometry, StoredObject
+from cinderbank.bank.lazy_numpy import np, npt
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId
 
-BlockMask = npt.NDArray[np.bool_]
+BlockMask: TypeAlias = "npt.NDArray[np.bool_]"
 """One value for each block of a chunk."""
 
 _HEAD = struct.Struct("<I32sBBB")

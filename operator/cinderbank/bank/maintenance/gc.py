@@ -86,6 +86,9 @@ class SkippedVolume:
     volume_id: str
     message: str
 
+    def describe(self) -> str:
+        return f"no space of volume {self.volume_id} at site {self.site} was freed: {self.message}"
+
 
 @dataclass(slots=True)
 class GcReport:

@@ -17,9 +17,6 @@ from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
 
-import numpy as np
-import numpy.typing as npt
-
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import OTHER_BANK_REASON
 from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, entry_columns, referenced_objects
@@ -27,6 +24,7 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
 from cinderbank.bank.format.records import COMMIT_VOID, DeletionRecord, Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
+from cinderbank.bank.lazy_numpy import np, npt
 from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE, LegacyDeletions
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.deletion_records import draft_deletion_records, write_deletion_records

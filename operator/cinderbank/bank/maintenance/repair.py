@@ -8,18 +8,17 @@ collection.
 from __future__ import annotations
 
 import logging
+import threading
 from collections.abc import Callable, Iterator, Mapping, Set
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import cached_property, partial
 from itertools import groupby
 
-import numpy as np
-
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.listing import list_both_copies
+from cinderbank.bank.catalog.listing import READERS, list_both_copies
 from cinderbank.bank.data.commit import commit_record_for, ensure_locked
 from cinderbank.bank.data.damage_scope import DamageWriter, find_reported_object
 from cinderbank.bank.data.reader import BackupReader
@@ -40,6 +39,7 @@ from cinderbank.bank.format.records import (
     TombstoneCause,
 )
 from cinderbank.bank.layout import CommitKey, SessionRef
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.maintenance.first_format import deletions_to_record, describe_voided
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
@@ -111,6 +111,9 @@ class Defect:
 
 VOID_BYTES = len(VOID_RECORD.dump())
 MAX_PART_BYTES = max_object_bytes(MAX_PART_ENTRIES * ENTRY_BYTES)
+SMALL_OBJECT_BYTES = 256 << 10
+MAX_LARGE_OBJECTS = 8
+"""Limits the memory: of the objects whose copies are compared at once, only so many are not small."""
 CopySizes = tuple[int | None, int | None]
 """Sizes of the first and the second copy; None for a missing one."""
 
@@ -135,6 +138,7 @@ class CopyComparer:
 
     def __post_init__(self) -> None:
         self._single = SingleCopies(self._store)
+        self._large_objects = threading.Semaphore(MAX_LARGE_OBJECTS)
 
     def compare_header(self) -> Iterator[Defect]:
         return self._compare_below(layout.BANK, self._compare_bank_object)
@@ -156,13 +160,20 @@ class CopyComparer:
 
     def _compare_below(self, prefix: str, compare: Callable[[str, CopySizes], Iterator[Defect]]) -> Iterator[Defect]:
         if self.reads_all:
-            calls = (partial(lambda *each: list(compare(*each)), *args) for args in self._list_candidates(prefix))
-            with closing(run_parallel(calls)) as found:
+            calls = (partial(self._compare_in_thread, compare, *args) for args in self._list_candidates(prefix))
+            with closing(run_parallel(calls, READERS)) as found:
                 for defects in found:
                     yield from defects.result()
         else:
             for name, sizes in self._list_candidates(prefix):
                 yield from compare(name, sizes)
+
+    def _compare_in_thread(
+        self, compare: Callable[[str, CopySizes], Iterator[Defect]], name: str, sizes: CopySizes
+    ) -> list[Defect]:
+        is_large = any(size > SMALL_OBJECT_BYTES for size in sizes if size)
+        with self._large_objects if is_large else nullcontext():
+            return list(compare(name, sizes))
 
     def _list_candidates(self, prefix: str) -> Iterator[tuple[str, CopySizes]]:
         """Yield the key and both sizes of each object whose copies must be compared. Holds a page of each listing."""

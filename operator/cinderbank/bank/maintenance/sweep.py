@@ -15,11 +15,10 @@ from enum import StrEnum
 from functools import partial
 from itertools import compress, groupby
 
-import numpy as np
-
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
+from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.maintenance.references import WINDOW_CHUNKS, ChunkReferences, LiveChunks, mark_live_chunks
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume

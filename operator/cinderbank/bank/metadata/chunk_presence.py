@@ -10,7 +10,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import groupby, islice
@@ -64,17 +64,24 @@ class ChunkListing:
         self._pages: dict[AttemptRef, _ChunkPage] = {}
         self._prefetched: set[SessionRef] = set()
         self._has_key: set[AttemptRef] = set()
+        self._first_headers: dict[AttemptRef, Header] = {}
         self._group_start = 0
         self._peeked: dict[tuple[AttemptRef, int], PeekResult | CinderbankError | None] = {}
         """The chunk headers of the current group, and those that were read ahead."""
 
-    def prefetch(self, sessions: Iterable[SessionRef]) -> None:
-        """Cache the first listing page of each new session, in parallel. Outages of the store propagate."""
+    def prefetch(self, sessions: Iterable[SessionRef], keys: EnvelopeKeys | None = None) -> None:
+        """Cache the `list_start` of each new session, in parallel. Pass the `keys` with which `access` will be called.
+        Outages of the store propagate."""
         new = [session for session in dict.fromkeys(sessions) if session not in self._prefetched]
-        for pages in map_parallel(partial(_first_pages, self._store), new, MAX_OPEN_LISTINGS):
-            for ref, page in pages.items():
-                self._pages.setdefault(ref, page)
-        self._prefetched.update(new)
+        read_start = partial(list_start, self._store, reads_header=keys is not None and not self._reads_all_headers)
+        for start in map_parallel(read_start, new, MAX_OPEN_LISTINGS):
+            self.add_start(start)
+
+    def add_start(self, start: SessionStart) -> None:
+        for ref, page in start.pages.items():
+            self._pages.setdefault(ref, page)
+        self._first_headers |= start.headers
+        self._prefetched.add(start.session)
 
     def size_of(self, ref: AttemptRef, index: int) -> int | None:
         """Return the size of the stored object in bytes; None when it does not exist."""
@@ -88,7 +95,7 @@ class ChunkListing:
     def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> ChunkAccess:
         """Return whether the store serves this object and `keys` has its data key. Outages of the store propagate."""
         page, at = self._find_row(ref, index)
-        if at is not None and self._is_trusted(page, at) and (keys is None or ref in self._has_key):
+        if at is not None and self._is_trusted(page, at) and (keys is None or self._is_key_known(ref, keys)):
             return ChunkAccess()
         name = layout.chunk(*ref, index)
         found = None if at is None else self._read_header(ref, page, at)
@@ -106,6 +113,14 @@ class ChunkListing:
     def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""
         return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == ChunkAccess()
+
+    def _is_key_known(self, ref: AttemptRef, keys: EnvelopeKeys) -> bool:
+        """Return True if a header of this attempt has named a data key that `keys` has. Reads no header."""
+        if (header := self._first_headers.pop(ref, None)) is not None:
+            with suppress(*redundancy.DAMAGE_ERRORS):  # `access` then reads the header of the object itself
+                keys.data_key(header.data_key_id)
+                self._has_key.add(ref)
+        return ref in self._has_key
 
     def _is_trusted(self, page: _ChunkPage, at: int) -> bool:
         """Return True if the listing alone shows that the store serves the object in row `at`."""
@@ -150,12 +165,39 @@ class ChunkListing:
             return error
 
 
-def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _ChunkPage]:
-    rows, pages = list(islice(state.session_chunks(store, session), PAGE_ROWS)), {}
+@dataclass(frozen=True, slots=True)
+class SessionStart:
+    """The first listing page of a session, by attempt."""
+
+    session: SessionRef
+    pages: dict[AttemptRef, _ChunkPage]
+    headers: dict[AttemptRef, Header]
+    """The header of each attempt's first object, if it was read and is encrypted."""
+
+
+def list_start(store: ObjectStore, session: SessionRef, *, reads_header: bool) -> SessionStart:
+    """Send the first requests for a session, in any thread. `reads_header` prepares `ChunkListing.access` for an
+    encrypted backup. Outages of the store propagate."""
+    rows = list(islice(state.session_chunks(store, session), PAGE_ROWS))
+    start = SessionStart(session, {}, {})
     for attempt, of_attempt in groupby(rows, key=lambda row: row[0]):
-        page = pages[AttemptRef(*session, attempt)] = _ChunkPage(0)
-        page.extend((row[1:] for row in of_attempt), 0, has_more=len(rows) == PAGE_ROWS and attempt == rows[-1][0])
-    return pages
+        ref = AttemptRef(*session, attempt)
+        numbered = [row[1:] for row in of_attempt]
+        start.pages[ref] = _ChunkPage(0)
+        start.pages[ref].extend(numbered, 0, has_more=len(rows) == PAGE_ROWS and attempt == rows[-1][0])
+        if reads_header and (header := _read_encrypted_header(store, numbered[0][1])):
+            start.headers[ref] = header
+    return start
+
+
+def _read_encrypted_header(store: ObjectStore, row: ListingRow) -> Header | None:
+    if row.storage_class not in INSTANT_CLASSES:
+        return None  # `access` reads the header of each such object anyway
+    with suppress(*redundancy.DAMAGE_ERRORS):
+        if found := peek(store, row, HEADER_BYTES):
+            header = Header.parse(found.first_bytes, row.key)
+            return None if header.encryption == ENCRYPTION_NONE else header
+    return None
 
 
 class _ChunkPage:

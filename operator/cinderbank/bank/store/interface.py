@@ -310,6 +310,14 @@ def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
     )
 
 
+def read_clock(store: ObjectStore, site: str) -> datetime:
+    """Return the store's time. Writes and deletes one small object."""
+    token = str(uuid.uuid4())
+    key = layout.probe(site, token)
+    with delete_on_exit(store, key):
+        return touch(store, key, token.encode())
+
+
 def probe_clock(store: ObjectStore, site: str) -> tuple[datetime, bool]:
     """Return the store's time and whether it honours If-None-Match. Writes and deletes one small object."""
     token = str(uuid.uuid4())

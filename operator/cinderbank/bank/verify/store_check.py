@@ -15,7 +15,7 @@ import uuid
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from http import HTTPStatus
@@ -188,7 +188,7 @@ def require_consistent_store(bank: StoredBank) -> None:
     """Raise Unsupported (BankNotConsistent) if the store returns stale reads, or unexpectedly stale listings, which
     makes writing and deleting unsafe. A full store cannot be tested, and is accepted: it needs deletions."""
     try:
-        found = probe(bank.store, bank.site)
+        found = _test_consistency(bank.store, bank.site)
     except StoreFull:
         return
     if not found.is_sufficient(expects_stale_listings=bank.store.has_stale_listings()):
@@ -235,20 +235,37 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
 def probe(store: ObjectStore, site: str) -> StoreCapabilities:
     """Test the store's consistency and create-only PUTs. Leaves no object behind unless the store loses the DELETE. A
     failed request raises the store's error; a wrong response is reported in the result."""
+    consistency = _test_consistency(store, site)
+    return replace(consistency, conditional_put=_has_create_only_puts(store, site))
+
+
+def _test_consistency(store: ObjectStore, site: str) -> StoreCapabilities:
+    """Test only what `is_sufficient` depends on. The result claims no create-only PUTs."""
+    key = layout.probe(site, str(uuid.uuid4()))
+    body = key.encode()
+
+    def is_listed() -> bool:
+        return any(it.key == key for it in store.list_keys(key))
+
+    with delete_on_exit(store, key):
+        store.put(key, body)
+        read = store.get(key, MAX_CONTROL_BYTES) == body
+        listed = is_listed()
+    deleted = store.get(key, MAX_CONTROL_BYTES) is None
+    if deleted and not store.has_stale_listings():
+        deleted = not is_listed()
+    return StoreCapabilities(read, listed, deleted, conditional_put=False)
+
+
+def _has_create_only_puts(store: ObjectStore, site: str) -> bool:
     keys = [layout.probe(site, str(uuid.uuid4())) for _ in range(1 + RACED_KEYS)]
     first, *raced = keys
     body = first.encode()
     with delete_on_exit(store, *keys):
         store.put(first, body)
-        read = store.get(first, MAX_CONTROL_BYTES) == body
-        listed = any(it.key == first for it in store.list_keys(first))
-        created = store.put(first, body + b"2", if_absent=True)
-        conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
-        conditional = conditional and all(_is_create_atomic(store, key) for key in raced)
-    deleted = store.get(first, MAX_CONTROL_BYTES) is None
-    if deleted and not store.has_stale_listings():
-        deleted = not any(it.key == first for it in store.list_keys(first))
-    return StoreCapabilities(read, listed, deleted, conditional)
+        if store.put(first, body + b"2", if_absent=True) or store.get(first, MAX_CONTROL_BYTES) != body:
+            return False
+        return all(_is_create_atomic(store, key) for key in raced)
 
 
 def _race(store: ObjectStore, key: str, body: bytes) -> bool | None:

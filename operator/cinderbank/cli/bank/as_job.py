@@ -12,7 +12,7 @@ from itertools import islice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import GcRules, SkippedVolume, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
@@ -99,7 +99,7 @@ def run_gc(request: GcRequest, bank: StoredBank) -> GcEnded | JobFailed:
         sum(report.refused_deletes.values()),
         report.complete,
         len(report.kept),
-        format_kept_volume(report.kept[0])[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
+        report.kept[0].describe()[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
         current_bytes=_measure_size(bank),
         live_backups=report.live_backups,
         deferred_backups=report.deferred_backups,
@@ -113,7 +113,3 @@ def _measure_size(bank: StoredBank) -> int | None:
     except CinderbankError as error:
         log.warning("the size of the bank was not measured: %s", error.message)
         return None
-
-
-def format_kept_volume(volume: SkippedVolume) -> str:
-    return f"no space of volume {volume.volume_id} at site {volume.site} was freed: {volume.message}"

@@ -11,7 +11,6 @@ from datetime import datetime
 from itertools import islice
 from typing import Any
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.repair import Defect
@@ -28,6 +27,7 @@ from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
+from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 100
 MAX_REPORTED_DEFECTS = 1000

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, ClassVar
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.store.interface import map_parallel
@@ -27,6 +26,7 @@ from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.process import SystemClock, UlidGenerator
+from cinderbank.size_format import format_binary_size
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
 from cinderbank.transfer.copy import require_copyable, require_plain_allowed, require_same_site, run_copy

@@ -14,7 +14,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
@@ -39,6 +38,7 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 1000
 MAX_PROBLEMS = 20

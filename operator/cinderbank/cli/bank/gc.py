@@ -8,7 +8,6 @@ from dataclasses import asdict, dataclass
 from datetime import timedelta
 from typing import Any
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata.inventory import find_gc_blockers
@@ -16,12 +15,12 @@ from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, MaintenanceOptions, open_for_maintenance
-from cinderbank.cli.bank.as_job import format_kept_volume
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case
 from cinderbank.errors import CinderbankError
+from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_SESSIONS = 1000
 HOUR = timedelta(hours=1)
@@ -148,7 +147,7 @@ def _print_report(report: GcReport) -> None:
     for code, count in report.refused_deletes.items():
         print(f"{count} deletes refused by the store ({code}), e.g. {report.refused_example}")
     for volume in report.kept[:MAX_REPORTED_SESSIONS]:
-        print(format_kept_volume(volume), file=sys.stderr)
+        print(volume.describe(), file=sys.stderr)
     if report.dry_run:
         print("nothing was deleted; add --run to do it", file=sys.stderr)
     elif not report.complete:

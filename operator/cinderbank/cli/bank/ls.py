@@ -10,9 +10,9 @@ from datetime import datetime
 from functools import partial
 from itertools import chain, islice
 
-from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import CatalogEntry
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage
@@ -25,7 +25,6 @@ from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.catalog.from_bank import read_backup
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
-from cinderbank.facts import PointKey
 from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG
 
 DEFAULT_LIMIT = 100
@@ -88,10 +87,9 @@ def ls(arguments: ListOptions) -> int:
 
 def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
     def table_row(entry: CatalogEntry) -> formats.Row:
-        listed = None if entry.problem else read_backup(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
+        listed = read_backup(bank, entry.commit.key, commit=entry.commit) if entry.commit else None
         point = listed if listed and not listed.unreadable else None
-        server = ServerDescription.from_text(listed.server) if listed else None
-        tags = point.tags if point else {}
+        server_name, server_id = _server_of(point) if point else (None, None)
         return {
             "backupID": entry.backup_id,
             "begun": entry.begun,
@@ -99,21 +97,25 @@ def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage
             "volumeID": entry.volume_id,
             "sizeBytes": entry.size_bytes,
             "storedBytes": entry.stored_bytes,
-            "state": backup_state(entry, damage),
+            "state": entry.health(damage),
             "problem": entry.problem,
             "name": point and point.name,
             "claim": point and point.claim and "/".join(point.claim),
             "lockedUntil": entry.locked_until,
             "origin": point and describe_restore_origin(point.metadata),
-            "server": server.name if server else tags.get(SERVER_NAME_TAG),
-            "serverID": server.id if server else tags.get(SERVER_ID_TAG),
+            "server": server_name,
+            "serverID": server_id,
         }
 
     with closing(run_parallel((partial(table_row, each) for each in entries), listing.READERS)) as futures:
         yield from (each.result() for each in futures)
 
 
-def backup_state(entry: CatalogEntry, damage: Damage) -> str:
-    if entry.problem is not None:
-        return "Unreadable"
-    return "Degraded" if damage.has_backup(entry.site, entry.backup_id) else "OK"
+def _server_of(backup: Backup) -> tuple[str | None, str | None]:
+    """Return the name and the ID of the backup's server, if it has one."""
+    if backup.server:
+        from cinderbank.backup.server_metadata import ServerDescription  # most banks do not need its models
+
+        if server := ServerDescription.from_text(backup.server):
+            return server.name, server.id
+    return backup.tags.get(SERVER_NAME_TAG), backup.tags.get(SERVER_ID_TAG)

@@ -10,7 +10,6 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
-from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces
 from cinderbank.cli.bank_config.location import BankOptions, ClusterBank
 from cinderbank.cli.option_types import CloudOptions
 from cinderbank.client.prune_owners import PruneContext, projects_of, recent_without_owner
@@ -28,6 +27,8 @@ def identify_pruner(bank: StoredBank, backups: Sequence[Backup], arguments: Prun
     """Determine who prunes, logging in to the cloud only if necessary. Raises store, cluster and cloud errors."""
     markers, now, writer, namespaces = store_check.list_writers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
+        from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces  # Kubernetes is slow to import
+
         writer, namespaces = writer_and_namespaces(
             arguments.bank, {creator_from_tags(each.tags).namespace for each in backups} - {""}
         )

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from cinderbank.bank.bank import rebuild_header
 from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata.state import REPAIR
-from cinderbank.bank.store.interface import probe_clock
+from cinderbank.bank.store.interface import read_clock
 from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, MaintenanceOptions, open_for_maintenance
 from cinderbank.cli.bank.check import defect_document
@@ -65,7 +65,7 @@ def repair(arguments: RepairOptions) -> int:
         if runs:
             bank.require_writable()
             require_consistent_store(bank)
-            now = probe_clock(bank.store, bank.site)[0]
+            now = read_clock(bank.store, bank.site)
         bar.tell(0, "comparing objects")
         for defect in _merge_defects(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), earlier):
             found.append(defect)

@@ -7,18 +7,17 @@ from dataclasses import asdict, dataclass
 from datetime import datetime
 from operator import attrgetter
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.cli.bank.arguments import FILTER, FilterOptions, build_filters
-from cinderbank.cli.bank.ls import backup_state
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case
 from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.size_format import format_binary_size
 
 
 @dataclass(slots=True)
@@ -54,7 +53,7 @@ def stats(arguments: StatsOptions) -> int:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         listings = [listing.list_oldest_first(bank.store, each) for each in build_filters(arguments, bank)]
         for entry in heapq.merge(*listings, key=attrgetter("backup_id")):
-            count, state = sites.setdefault(entry.site, _SiteTotals()), backup_state(entry, damage)
+            count, state = sites.setdefault(entry.site, _SiteTotals()), entry.health(damage)
             count.backups += 1
             count.degraded += state == "Degraded"
             count.unreadable += state == "Unreadable"

@@ -11,7 +11,6 @@ from itertools import chain
 from pathlib import Path
 from posixpath import basename, dirname, join
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, SourceOptions, mount, open_volume, source_and_paths
@@ -21,6 +20,7 @@ from cinderbank.errors import InvalidSpec, format_count
 from cinderbank.file_restore.archive import TarMember, escape_name, stream_tar
 from cinderbank.file_restore.extract import require_unused_path, target_exists_error, write_tree
 from cinderbank.file_restore.filesystems import top_name
+from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_SKIPS = 20
 

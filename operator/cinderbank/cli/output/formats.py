@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.output.sanitize import Verbatim, to_printable
+from cinderbank.size_format import format_binary_size
 from cinderbank.time_format import format_time
 
 if TYPE_CHECKING:

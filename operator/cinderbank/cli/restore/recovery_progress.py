@@ -8,13 +8,14 @@ import sys
 from collections import defaultdict, deque
 from collections.abc import Mapping
 
-from cinderbank.api.run_status import ProgressStatus, format_binary_size, format_short_duration
+from cinderbank.api.run_status import ProgressStatus, format_short_duration
 from cinderbank.api.view import VolumeRestore, or_empty
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
 from cinderbank.kube.objects import Raw
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
+from cinderbank.size_format import format_binary_size
 
 _RATE_WINDOW_SECONDS = 300.0
 """Long enough to even out the pauses between Jobs, and short enough to show that nothing moves any more."""

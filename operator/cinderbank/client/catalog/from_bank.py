@@ -95,9 +95,11 @@ def read_backups(bank: StoredBank, keys: Sequence[PointKey]) -> list[Backup]:
     )
 
 
-def read_backup(bank: StoredBank, key: PointKey, fault: str = "") -> Backup | None:
+def read_backup(
+    bank: StoredBank, key: PointKey, fault: str = "", commit: state.StoredCommit | None = None
+) -> Backup | None:
     """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
-    described = StoredCatalog(bank).look(key)
+    described = StoredCatalog(bank).look(key, commit=commit)
     if not isinstance(described, ReadableBackup):
         return None if described is None else Backup(key=key, at=begun_at(key.backup_id), unreadable=described)
     return Backup.of(described.about, fault, described.fingerprint)

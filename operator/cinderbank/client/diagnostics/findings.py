@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
-from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable, needs_human
+
+if TYPE_CHECKING:
+    from cinderbank.client.advice import ObjectProblem
 
 Level = Literal["ok", "note", "warning", "problem"]
 
@@ -24,6 +26,8 @@ class Finding:
 def run_check(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
     """Yield a check's findings, and convert its error to one. A missing Kubernetes permission or network route is only
     a note, because the operator may have it."""
+    from cinderbank.client.advice import explain_reason  # it loads Kubernetes, which `bank verify-store` does not need
+
     try:
         yield from check
     except CinderbankError as error:

@@ -9,7 +9,6 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
-from cinderbank.api.view import parse_time_or_none
 from cinderbank.client.cluster import CLUSTER_CREDENTIALS, Cluster, credentials_of, title
 from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
@@ -18,6 +17,7 @@ from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import redact
 from cinderbank.mappings import value_at
+from cinderbank.time_format import parse_time_or_none
 
 MAX_LINES_PER_POD = 20_000
 

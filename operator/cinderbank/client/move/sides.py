@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from cinderbank import lineage
 from cinderbank.api.backup_bank import is_read_only
-from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBackupPolicy, parse_time_or_none
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBackupPolicy
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import is_reserved
 from cinderbank.client.catalog.from_cluster import catalog_warnings, list_in_cluster
@@ -29,6 +29,7 @@ from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
+from cinderbank.time_format import parse_time_or_none
 
 
 @dataclass(frozen=True, slots=True)

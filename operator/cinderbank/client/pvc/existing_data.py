@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.api.view import EPOCH, AnyKind, or_empty, parse_time_or_none
+from cinderbank.api.view import EPOCH, AnyKind, or_empty
 from cinderbank.api.volume_restore import BankSource
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.listing import begun_at
@@ -26,7 +26,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import value_at
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
-from cinderbank.time_format import format_time
+from cinderbank.time_format import format_time, parse_time_or_none
 
 OTHER_BACKUP = "ClaimHasOtherBackup"
 _NO_BACKUP_REASONS = ("NoBackupFits", "StandbyUnavailable")

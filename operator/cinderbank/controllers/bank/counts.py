@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus, CountsStatus
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.controllers.bank.size import without_outgrown_size
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupCount
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw
 from cinderbank.model import seconds_until
+from cinderbank.size_format import format_binary_size
 
 log = logging.getLogger(__name__)
 

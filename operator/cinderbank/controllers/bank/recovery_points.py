@@ -27,7 +27,6 @@ from cinderbank.api.recovery_point import (
     point_status,
     sanitize_tags,
 )
-from cinderbank.api.view import parse_time_or_none
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.bank.divergence import DivergenceFinder
 from cinderbank.controllers.context.clients import Context
@@ -41,6 +40,7 @@ from cinderbank.kube.summaries import sync_request_of
 from cinderbank.model import API_VERSION, parse_duration, seconds_until, truncate_text
 from cinderbank.ports.bank import CatalogFilter, NewestBackups, ReadableBackup, UnreadableBackup
 from cinderbank.ports.clock import Clock
+from cinderbank.time_format import parse_time_or_none
 
 log = logging.getLogger(__name__)
 

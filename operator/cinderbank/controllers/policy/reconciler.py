@@ -12,7 +12,6 @@ from functools import cache, partial
 from math import inf
 from typing import Any
 
-from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_backup_policy import PolicyRepeat, VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.backup.source import NOT_DESCRIBED
@@ -86,7 +85,7 @@ from cinderbank.policy.volume_selection import (
     protectable_ids,
     run_number,
 )
-from cinderbank.time_format import format_time
+from cinderbank.time_format import format_time, parse_time_or_none
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,6 @@ from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
-from cinderbank.api.view import parse_time_or_none
 from cinderbank.cache import Cache, RecentValues
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
@@ -53,6 +52,7 @@ from cinderbank.runs.pvc.interface import (
 )
 from cinderbank.runs.pvc.metadata import PvcMetadata, portable_metadata
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
+from cinderbank.time_format import parse_time_or_none
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"

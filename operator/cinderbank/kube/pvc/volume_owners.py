@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import lru_cache
 
-from cinderbank.api.view import EPOCH, parse_time_or_none
+from cinderbank.api.view import EPOCH
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Raw
@@ -18,6 +18,7 @@ from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, csi_of, quan
 from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.ports.clock import Clock
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.time_format import parse_time_or_none
 
 _MAX_AGE = timedelta(seconds=10)
 _capacity_bytes = lru_cache(maxsize=256)(quantity_bytes)

@@ -16,6 +16,8 @@ from cinderbank.bank.format.records import CommitRecord, Tombstone
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, VolumeId
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
+from tests.fakes.far_store import FarStore
+from tests.fakes.many_backups import numbered, seal_one
 from tests.fakes.object_store import MemoryStore
 
 DIGEST = f"sha256:{'0' * 64}"
@@ -114,4 +116,14 @@ def test_the_first_rows_cost_no_more_than_they_need() -> None:
     store = bank_of(list(range(500)))
     before = len(store.requests)
     assert len(list(islice(listing.list_oldest_first(store), 3))) == 3
-    assert len(store.requests) - before <= 7
+    assert len(store.requests) - before <= 7 + listing.READERS
+
+
+def test_commit_records_are_read_in_parallel() -> None:
+    store, count = FarStore(), 320
+    for number in range(count):
+        seal_one(store, numbered(number))
+    for read in (lambda: list(listing.list_oldest_first(store)), lambda: listing.list_newest_first(store, count)):
+        cost = store.cost(read)
+        assert count < cost.requests < count + 10
+        assert cost.round_trips < 20

@@ -162,7 +162,10 @@ def test_a_delete_that_is_not_seen_is_refused() -> None:
 
 
 def test_a_fit_store_is_let_through() -> None:
-    require_consistent_store(bank_on(MemoryStore()))
+    """A command does not use create-only PUTs, so it does not test them."""
+    store = MemoryStore()
+    require_consistent_store(bank_on(store))
+    assert [verb for verb, _ in store.requests] == ["PUT", "GET", "LIST", "DELETE", "GET", "LIST"]
 
 
 def test_a_store_that_looks_before_it_writes_has_no_conditions() -> None:

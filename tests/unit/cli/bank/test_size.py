@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank import layout
 from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.cli import main
@@ -12,6 +11,7 @@ from cinderbank.cli.bank.as_job import run_gc
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import GC, JobEventReader
 from cinderbank.ports.jobs import GcEnded, GcRequest
+from cinderbank.size_format import format_binary_size
 from tests.fakes.backups import SITE
 from tests.golden.make_banks import Story
 from tests.unit.bank.test_upgrade import Golden
