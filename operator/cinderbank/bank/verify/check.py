@@ -2,7 +2,8 @@
 
 Backups are checked volume by volume: only backups of one volume share chunks, so each shared chunk is checked once, and
 the results are dropped with the volume. Memory: some 300 bytes for each backup of the bank, one bit for each chunk of
-one volume's backups, one index part, the manifests of a few backups, and the chunks in flight.
+one volume's backups, one index part, the manifests of a few backups, the chunks in flight, and up to 32 MiB each for
+`metadata_cache`, `patched_chunks` and the indexes that are read ahead.
 
 Damage means that the store lost or changed data. When the store cannot be reached, the check fails instead. Missing
 objects that can be repaired (`bank.maintenance.repair`) are reported as defects, with the command that repairs them.
@@ -14,14 +15,16 @@ import logging
 from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import closing
-from dataclasses import dataclass, field
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from enum import StrEnum
 from functools import partial
 from hashlib import blake2b
-from itertools import groupby
+from itertools import chain, groupby
 from math import ceil
+from queue import SimpleQueue
+from typing import NamedTuple
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
@@ -33,13 +36,15 @@ from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, ObjectSet, StoredO
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata import damage_reports, state
-from cinderbank.bank.metadata.chunk_presence import ChunkListing
+from cinderbank.bank.metadata.chunk_presence import ChunkListing, SessionStart, list_start
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, run_parallel
-from cinderbank.bank.store.parallel import ChunkPool
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, batched, map_parallel, run_parallel
+from cinderbank.bank.store.parallel import ChunkPool, run_in_background
 from cinderbank.bank.store.resources import max_pool_chunks, usable_cores
 from cinderbank.bank.verify.lock_check import LockCheck
+from cinderbank.bank.verify.metadata_cache import MetadataCache
+from cinderbank.bank.verify.patched_chunks import MAX_BACKUPS_AT_ONCE, PatchedChunks
 from cinderbank.bank.verify.vanished import find_unexplained_emptiness, find_vanished
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
@@ -146,17 +151,18 @@ MIN_CHUNKS_FOR_LOST_KEY = 2
 changed bit in its header names another key, which may never have existed."""
 
 NEARBY_PARALLEL_READS = max(4, min(8, usable_cores()))
-READ_AHEAD_BACKUPS = 8
+READ_AHEAD_BACKUPS = 32
 """Backups that are opened while another is checked, so that the check does not wait for each small object."""
-INDEX_AHEAD_BYTES = 2 << 20
+INDEX_AHEAD_BYTES = 1 << 20
 """The index of a backup that is opened early is read ahead too, up to this size."""
 
 
 class SharedChunks:
     """The results for the objects of one volume's backups, so that each is checked once."""
 
-    def __init__(self, listing: ChunkListing) -> None:
+    def __init__(self, listing: ChunkListing, patched: PatchedChunks) -> None:
         self.listing = listing
+        self.patched = patched
         self.lost: dict[str, Damage] = {}
         """Lost chunks by MISSING, BAD, or the message that names their missing data key."""
         self.withheld = Damage()
@@ -291,7 +297,20 @@ class BackupCheck:
         if wanted := [each for each in packs if assembles or each in self._new_packs] + [full] * assembles:
             while self._pending and (self._pending[0][-1].done() or len(self._pending) >= 2 * max_pool_chunks()):
                 self._record_read(*self._pending.popleft())
-            self._pending.append((entry, wanted, sizes, self._pool.submit(self._read_objects, entry, wanted)))
+            self._pending.append((entry, wanted, sizes, self._start_read(entry, wanted, assembles=assembles)))
+
+    def _start_read(self, entry: Entry, objects: Sequence[StoredObject], *, assembles: bool) -> Future[ReadErrors]:
+        """Read those of the objects that `PatchedChunks` has not verified yet."""
+        patched = self._shared.patched
+        if assembles:
+            unread = [] if patched.has_chunk(self._reader, entry) else objects
+        else:
+            unread = [pack for pack in objects if not patched.has_patch(self._reader, entry, pack)]
+        if unread:
+            return self._pool.submit(self._read_objects, entry, unread)
+        verified: Future[ReadErrors] = Future()
+        verified.set_result({})
+        return verified
 
     def _check_without_reading(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
         """Record what is known of an object of chunk `index`. Return its size if it is new and must be read."""
@@ -383,6 +402,12 @@ class BackupCheck:
         self._shared.lost.setdefault(reason, Damage()).add_chunk(stored.ref, stored.number)
 
 
+class PreparedBackup(NamedTuple):
+    reader: BackupReader
+    start: SessionStart | None
+    """Of the backup's own chunks; None at level manifest."""
+
+
 REPORT_INTERVAL = timedelta(minutes=10)
 """How often found damage is written to the bank; also when a report is full. A check of a large bank takes days."""
 
@@ -400,6 +425,11 @@ class Checker:
 
     def __post_init__(self) -> None:
         self._store = self.bank.store
+        self._defects: SimpleQueue[Defect] = SimpleQueue()
+        """What the comparison of the metadata has found in its thread, until it is reported."""
+        self._legacy_objects = 0
+        self._shown_bytes = 0
+        """The progress includes the patched chunks that are read early, which `tally` counts at their backups."""
         self._reported_at = self.bank.now()
         self._backups_total = 0
         self._doubts: list[str] = []
@@ -422,18 +452,29 @@ class Checker:
         """Check what the plan selects, and write damage reports unless the bank is ReadOnly. Idempotent. Raises
         SourceGone (BackupNotFound), and what the store raises: an incomplete check has no result."""
         self.bank.open()
+        self._metadata = MetadataCache(self._store)
         self.ledger = DamageLog.read(self._store)
         keys = self._select_backups()
         self._backups_total = len(keys)
         # Sorted by volume, oldest first: bases come before the backups that reuse their chunks.
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
-        self._check_metadata(keys)
-        self._check_for_vanished(keys)
-        readers = run_parallel((partial(self._open, key) for key in keys), READ_AHEAD_BACKUPS)
-        with closing(readers):
+        readers = run_parallel((partial(self._prepare, key) for key in keys), READ_AHEAD_BACKUPS)
+        # The metadata takes dozens of requests that wait for each other, so it is compared while chunks are read.
+        with (
+            run_in_background(partial(self._find_defects, keys)) as comparison,
+            closing(self._metadata),
+            closing(readers),
+        ):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
                 self._check_volume(list(of_volume), readers, newest)
+                self._write_damage_if_due(comparison)
+            self._report_found_defects(comparison, waits=True)
+        if self._legacy_objects:
+            log.warning(
+                "%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", self._legacy_objects
+            )
+        self._check_for_vanished(keys)
         if (writer := self.bank.damage_writer) is not None:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
@@ -448,13 +489,66 @@ class Checker:
         return self.tally
 
     def _open(self, key: layout.CommitKey) -> BackupReader:
-        reader = BackupReader.open(self._store, *key.session, self.bank.keys, key.volume_id)
-        reader.read_ahead(INDEX_AHEAD_BYTES)
+        """Open a backup like `BackupReader.open`, through the cache."""
+        commit = state.read_live_commit(self._metadata, *key)
+        if commit is None:
+            raise SourceGone(f"backup {key.backup_id} was deleted", reason="BackupNotFound")
+        manifest = state.read_committed_manifest(self._metadata, commit, self.bank.keys)
+        reader = BackupReader(self._store, key.site, manifest, self.bank.keys, index_store=self._metadata)
+        reader.lock = commit.seal.lock
         return reader
 
-    def _prefetch(self, shared: SharedChunks, sessions: Iterable[layout.SessionRef]) -> None:
-        if self.plan.level is not Level.MANIFEST:
-            shared.listing.prefetch(sessions)
+    def _prepare(self, key: layout.CommitKey) -> PreparedBackup:
+        """Send the requests for a backup that do not depend on the check of the earlier ones."""
+        reader = self._open(key)
+        reader.read_ahead(INDEX_AHEAD_BYTES)
+        if self.plan.level is Level.MANIFEST:
+            return PreparedBackup(reader, None)
+        return PreparedBackup(reader, list_start(self._store, key.session, reads_header=self._needs_headers(reader)))
+
+    def _prefetch(self, chunks: ChunkListing, reader: BackupReader, start: SessionStart | None) -> None:
+        if start is not None:
+            chunks.add_start(start)
+            chunks.prefetch(reader.manifest.sessions, reader.keys if self._needs_headers(reader) else None)
+
+    def _needs_headers(self, reader: BackupReader) -> bool:
+        """Return True if one header of each attempt must show its data key, because the chunks may not be read."""
+        reads_all_headers = self._store.has_stale_listings()
+        return reader.keys is not None and self.plan.level is not Level.FULL and not reads_all_headers
+
+    def _new_pool(self, reader: BackupReader) -> ChunkPool:
+        workers = self.plan.workers
+        return ChunkPool.of_workers(workers) if workers else reader.flight(NEARBY_PARALLEL_READS)
+
+    def _read_patched_chunks(
+        self, keys: Sequence[layout.CommitKey], newest: Container[layout.CommitKey]
+    ) -> PatchedChunks:
+        """Verify early what a full check assembles in more than one of these backups, which share chunks."""
+        patched = PatchedChunks([key.backup_id for key in keys])
+        if self.plan.level is not Level.FULL or len(keys) < 2:
+            return patched
+
+        def on_read(size_bytes: int) -> None:
+            self._shown_bytes += size_bytes
+            self.progress(0.0)
+
+        oldest = min(keys, key=lambda key: key.backup_id)
+        ends = [key for key in keys if key in newest or key == oldest]
+        for batch in batched(ends, MAX_BACKUPS_AT_ONCE):
+            for readers in self._open_comparable(batch):
+                if any(each.geometry.block_bytes for each in readers):
+                    with self._new_pool(readers[-1]) as pool:
+                        patched.read(readers, pool, on_read)
+        return patched
+
+    def _open_comparable(self, keys: Sequence[layout.CommitKey]) -> Iterable[list[BackupReader]]:
+        """Open these backups, in groups with the same hash key and chunk size."""
+        groups: defaultdict[object, list[BackupReader]] = defaultdict(list)
+        for key in keys:
+            with suppress(SourceGone, *redundancy.DAMAGE_ERRORS):  # the check of that backup reports it
+                reader = self._open(key)
+                groups[reader.manifest.hash_key, reader.geometry.chunk_bytes].append(reader)
+        return groups.values()
 
     def _select_backups(self) -> list[layout.CommitKey]:
         wanted = self.plan.backup_id
@@ -471,23 +565,37 @@ class Checker:
             raise SourceGone(msg, reason="BackupNotFound")
         return found
 
-    def _check_metadata(self, keys: Sequence[layout.CommitKey]) -> None:
+    def _find_defects(self, keys: Sequence[layout.CommitKey]) -> None:
+        """Compare the copies of the metadata, and queue the defects. Runs in a thread of its own."""
         if self.plan.covers_all:
-            defects = Repair(self._store, self.bank.keys, self.bank.now(), mends=False).run()
+            defects = Repair(self._metadata, self.bank.keys, self.bank.now(), mends=False).run()
         else:
-            comparer = CopyComparer(self._store, self.bank.keys, reads_all=True)
-            defects = (defect for key in keys for defect in comparer.of_backup(key))
-        legacy = 0
+            comparer = CopyComparer(self._metadata, self.bank.keys, reads_all=True)
+            defects = chain.from_iterable(map_parallel(lambda key: list(comparer.of_backup(key)), keys))
         for defect in defects:
-            if defect.kind is DefectKind.MANIFEST:
-                continue  # the check of that backup reports it
-            if not defect.is_loss:
-                legacy += 1
-                continue
-            self.ledger.is_blind = self.ledger.is_blind or defect.kind is not DefectKind.COPY
-            self._report_defect(defect)
-        if legacy:
-            log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", legacy)
+            if defect.kind is not DefectKind.MANIFEST:  # the check of that backup reports it
+                self._defects.put(defect)
+
+    def _report_found_defects(self, comparison: Future[None], *, waits: bool) -> None:
+        """Report what `_find_defects` has found so far, or with `waits` all. Raises the error that has ended it."""
+        if waits or (comparison.done() and comparison.exception()):
+            comparison.result()
+        while not self._defects.empty():
+            defect = self._defects.get()
+            if defect.is_loss:
+                self.ledger.is_blind = self.ledger.is_blind or defect.kind is not DefectKind.COPY
+                self._report_defect(defect)
+            else:
+                self._legacy_objects += 1
+
+    def _write_damage_if_due(self, comparison: Future[None]) -> None:
+        is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_INTERVAL
+        writes = is_due and not self.bank.read_only
+        # The comparison would find a report of which only one copy is written yet, so it has to end first.
+        self._report_found_defects(comparison, waits=writes)
+        if writes:
+            self.ledger.write(self._put_report)
+            self._reported_at = self.bank.now()
 
     def _check_for_vanished(self, keys: Sequence[layout.CommitKey]) -> None:
         if self.plan.covers_all:
@@ -501,18 +609,18 @@ class Checker:
     def _check_volume(
         self,
         keys: Sequence[layout.CommitKey],
-        readers: Iterator[Future[BackupReader]],
+        readers: Iterator[Future[PreparedBackup]],
         newest: Container[layout.CommitKey],
     ) -> None:
-        shared = SharedChunks(ChunkListing(self._store, reads_all_headers=self._store.has_stale_listings()))
+        chunks = ChunkListing(self._store, reads_all_headers=self._store.has_stale_listings())
+        shared = SharedChunks(chunks, self._read_patched_chunks(keys, newest))
         broken, checked = Damage(), []
-        self._prefetch(shared, (key.session for key in keys))
         for key, reader in zip(keys, readers, strict=False):
             damage = Damage()
             try:
-                opened, workers = reader.result(), self.plan.workers
-                self._prefetch(shared, opened.manifest.sessions)
-                with ChunkPool.of_workers(workers) if workers else opened.flight(NEARBY_PARALLEL_READS) as pool:
+                opened, start = reader.result()
+                self._prefetch(chunks, opened, start)
+                with self._new_pool(opened) as pool:
                     backup = BackupCheck(self, pool, shared, opened, key in newest)
                     verdict, damage = backup.check(key), backup.damage
                 if verdict.outcome is CheckOutcome.OK and (defect := self._locks.of_backup(key, opened)):
@@ -541,10 +649,6 @@ class Checker:
         if broken.chunks:
             self._damaged_volumes.append((broken, checked))
         self.ledger.found(broken)
-        is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_INTERVAL
-        if is_due and not self.bank.read_only:
-            self.ledger.write(self._put_report)
-            self._reported_at = self.bank.now()
 
     def _report_defect(self, defect: Defect) -> None:
         self.tally.flaws += defect.kind is not DefectKind.UNCHECKED
@@ -563,7 +667,8 @@ class Checker:
         """Report the progress; `part_of_backup` is the checked share of the current backup, 0 to 1."""
         done = self.tally.backups + part_of_backup
         self.tally.percent = 100.0 * done / self._backups_total if self._backups_total else 100.0
-        self.on_progress(self.tally)
+        self._shown_bytes = max(self._shown_bytes, self.tally.bytes_read)
+        self.on_progress(replace(self.tally, bytes_read=self._shown_bytes))
 
     def _put_report(self, damage: Damage) -> str:
         """Write one report and return its key; `damage` must fit into one."""
