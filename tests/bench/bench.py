@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import secrets
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -67,6 +68,12 @@ class Bench:
         """Call it when nothing else is under way."""
         self._calibrations.append(calibrate())
         self._loads.append(os.getloadavg()[0])
+
+    def choose_seed(self) -> int:
+        """Return the seed of the inputs. It is new unless `--seed` gives one, so that nothing can be tuned to them."""
+        seed = secrets.randbelow(1 << 31) if self.options.seed is None else self.options.seed
+        self.say(f"the inputs come from --seed {seed}")
+        return seed
 
     def measure(self, about: Measurement, act: Callable[[], Done | None], watch: AbstractContextManager[Watch]) -> bool:
         """Do it and note what it cost, or why it failed; whether it succeeded."""

@@ -9,7 +9,7 @@ from itertools import product
 from statistics import mean, median
 from typing import Any
 
-from tests.bench import cluster_figures, names
+from tests.bench import cluster_figures, commands_figures, names
 from tests.bench.measurement import Measurement, PartResult, of_one_run, summary, why_missing
 
 Results = Mapping[str, PartResult]
@@ -150,7 +150,9 @@ def _figures() -> dict[str, Figure]:
             for part, named in (
                 ("standby", STANDBY),
                 ("delta", DELTA),
+                ("restored", RESTORED),
                 ("text", TEXT),
+                ("commands", commands_figures.FIGURES),
                 *cluster_figures.OF_PART.items(),
             )
             for name, figure in named.items()
@@ -380,6 +382,23 @@ DELTA: Named = {
     "delta_standby_after_failover_fetched_times_changed": partial(_WORST_FETCHED, names.AFTER_FAILOVER),
     "delta_standby_after_failback_fetched_times_changed": partial(_WORST_FETCHED, names.AFTER_FAILBACK),
     "delta_job_peak_rss_mib": partial(_worst_of_delta, lambda row: row.peak_mib, names.LARGE),
+}
+
+
+def _stored_times_changed(case: str, rows: Sequence[Measurement]) -> float | str:
+    """It counts only if the last backup, which builds on all others, was restored and compared."""
+    last_restore = (names.RESTORE, names.OWN_CEPH, names.ROUND_TRIPS[-1])
+    succeeded = {(row.action, row.tool, row.case): row.counts for row in rows if not row.error}
+    for step in ((names.FULL, names.OWN_CEPH, case), last_restore):
+        if step not in succeeded:
+            return why_missing(rows, *step)
+    counts = succeeded[names.FULL, names.OWN_CEPH, case]
+    return round(counts[names.STORED_BYTES] / counts[names.CHANGED_BYTES], DIGITS)
+
+
+RESTORED: Named = {
+    "after_rollback_stored_times_changed": partial(_stored_times_changed, names.AFTER_ROLLBACK),
+    "second_failover_and_back_stored_times_changed": partial(_stored_times_changed, names.ROUND_TRIPS[-1]),
 }
 
 

@@ -29,6 +29,8 @@ GROUPS = {
     "transports": ("openstack", "kubernetes", "s3", "peers"),
     "standby": ("openstack", "kubernetes", "s3", "peers"),
     "delta": ("openstack", "kubernetes", "s3", "peers"),
+    "restored": ("openstack", "kubernetes", "s3"),
+    "commands": (),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
     "import": (),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -10,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.bench.relay import LOOPBACK
 from tests.rig import conda, loopback, pki
@@ -17,6 +19,14 @@ from tests.rig.paths import cache
 from tests.rig.s3 import BUCKET, Store
 from tests.rig.s3_servers import MINIO, ROOT_KEYS
 from tests.stage.bucket import Bucket
+
+
+class Traffic(NamedTuple):
+    """The S3 requests that a store has answered, and their bytes."""
+
+    requests: int
+    sent_bytes: int
+    received_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +60,21 @@ class LocalStore:
 
     def requests(self) -> int:
         """How many S3 requests it has answered, by its own count."""
+        return self.traffic().requests
+
+    def traffic(self) -> Traffic:
+        """By the store's own count, which costs the measured tool nothing."""
         text = loopback.request("GET", f"{self.endpoint}/minio/metrics/v3/api/requests").body.decode()
-        return round(
-            sum(float(each) for each in re.findall(r"^minio_api_requests_total\{.*\} (.*)", text, re.MULTILINE))
-        )
+
+        def total(metric: str) -> int:
+            return round(sum(map(float, re.findall(rf"^minio_api_requests_{metric}\{{.*\}} (.*)", text, re.MULTILINE))))
+
+        return Traffic(total("total"), total("traffic_sent_bytes"), total("traffic_received_bytes"))
+
+    def copy_objects(self, prefix: str, new_prefix: str) -> None:
+        """Copy MinIO's files, which is much faster than a request for each object. They do not contain their keys."""
+        bucket = self.folder / "minio" / BUCKET
+        shutil.copytree(bucket / prefix, bucket / new_prefix)
 
 
 @contextmanager

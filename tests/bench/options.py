@@ -11,8 +11,9 @@ from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
     "headline", "nights", "locks", "files", "far", "wide",
-    "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
-    "import", "text", "growth", "memory", "policies", "backups", "jobs", "cluster", "recovery", "search", "page",
+    "fleet", "peers", "ceph", "transports", "standby", "delta", "restored", "path",
+    "import", "text", "commands",
+    "growth", "memory", "policies", "backups", "jobs", "cluster", "recovery", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
@@ -30,10 +31,16 @@ ONLY = (
     *CEPH_CASES,
     "pvcs",
     "namespaces",
+    "startup",
+    "disks",
+    "history",
+    "clones",
+    "read-back",
 )
 REPORT = "report"
 ROUNDS, CEPH_ROUNDS = 2, 3
 WITH_MORE_ROUNDS = ("ceph", "standby", "delta", "text")
+WITH_ONE_ROUND = ("commands", "restored")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,8 +56,12 @@ class Options:
     has_default_rounds: bool = field(default=False, compare=False)
     namespaces: tuple[int, ...] = field(default=(), kw_only=True)
     """The sizes of parts `cluster` and `recovery`, if they are not the usual ones."""
+    seed: int | None = field(default=None, kw_only=True)
+    """That of the inputs of parts `commands` and `restored`; None for a new one."""
 
     def of_part(self, part: str) -> Options:
+        if part in WITH_ONE_ROUND and self.has_default_rounds:
+            return replace(self, rounds=1)
         return replace(self, rounds=CEPH_ROUNDS) if part in WITH_MORE_ROUNDS and self.has_default_rounds else self
 
     def wants(self, name: str) -> bool:
@@ -65,14 +76,14 @@ def parse(words: Sequence[str]) -> Options:
     parser.add_argument(
         "--rounds",
         type=int,
-        help=f"repetitions (default {ROUNDS}; {', '.join(WITH_MORE_ROUNDS)} {CEPH_ROUNDS}; quick 1)",
+        help=f"repetitions (default {ROUNDS}; {', '.join(WITH_MORE_ROUNDS)} {CEPH_ROUNDS}; commands and quick 1)",
     )
     parser.add_argument(
         "--only",
         action="append",
         default=[],
         choices=ONLY,
-        help="a workload of nights, a tool of far, a section of wide, a case of ceph, cluster or recovery",
+        help="a workload of nights, a tool of far, a section of wide or commands, a case of ceph, cluster or recovery",
     )
     parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
     parser.add_argument(
@@ -83,12 +94,17 @@ def parse(words: Sequence[str]) -> Options:
         metavar="N",
         help="a size of cluster and recovery; may be repeated",
     )
+    parser.add_argument(
+        "--seed", type=int, help="repeat the inputs of a run of commands or restored (default: new ones)"
+    )
     chosen = parser.parse_args(list(words))
     unknown = [part for part in chosen.parts if part not in (*PARTS, REPORT)]
     if unknown:
         parser.error(f"no part is called {', '.join(unknown)}; there are {', '.join(PARTS)}")
     if chosen.rounds is not None and chosen.rounds < 1:
         parser.error(f"--rounds is {chosen.rounds}; at least 1")
+    if chosen.seed is not None and chosen.seed < 0:
+        parser.error(f"--seed is {chosen.seed}; at least 0")
     if chosen.namespaces and (min(chosen.namespaces) < 1 or not (chosen.quick or chosen.into)):
         parser.error("--namespaces must be at least 1, and needs --quick or --into, because docs/ has fixed sizes")
     wanted = chosen.parts or list(PARTS)
@@ -99,5 +115,6 @@ def parse(words: Sequence[str]) -> Options:
         only=tuple(chosen.only),
         into=chosen.into,
         namespaces=tuple(sorted(set(chosen.namespaces))),
+        seed=chosen.seed,
         has_default_rounds=not (chosen.rounds or chosen.quick),
     )

@@ -110,12 +110,12 @@ def image(stage: Stage, case: str, size_mib: int) -> Iterator[tuple[str, Source]
             glance.delete_image(image_id)
 
 
-def pieces(case: str, size_mib: int) -> Iterator[bytes]:
+def pieces(case: str, size_mib: int, seed: int = 7) -> Iterator[bytes]:
     """MiB by MiB: noise; or by turns noise and text (words by Zipf's law, some 4 : 1 by zstd).
 
     No piece comes twice: what is measured is not how well a tool finds duplicates.
     """
-    chance = np.random.default_rng(7)
+    chance = np.random.default_rng(seed)
     letters = [bytes(chance.integers(97, 123, int(n), dtype=np.uint8)) for n in
                chance.integers(2, 11, 20_000)]  # fmt: skip
     words = np.array(letters, dtype=object)

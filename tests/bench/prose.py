@@ -149,6 +149,18 @@ change after the failover, and again after the failback. One project serves as b
 the volume that was in use before. All of cinderbank's results and cinder-backup's first restore are compared with the
 original.
 """,
+    "restored": """
+## Backups of restored volumes
+
+A volume on Ceph has 128 MiB of random data. After each restore into a new volume, 8 scattered pieces of 1 MiB are
+overwritten, and the new volume is backed up with the Ceph transport. The table counts all objects that the bank gains.
+
+{stored}
+
+The rollback restores the older of two backups. One cloud serves as both sites. Sites share no chunks, so the first
+failover stores the whole volume, and later each change is stored once at each site. A factor of 2 is therefore the limit
+for data that does not compress. Every restore is compared with the volume that was backed up.
+""",
     "locks": """
 ## Request overhead of S3 Object Lock
 
@@ -245,6 +257,58 @@ and a PostgreSQL database with 3 million rows and its WAL. Stored bytes include 
 compression is LZ4. cinder-backup's driver runs without its service, so only its bytes are compared.
 
 {costs}
+""",
+    "commands": """
+## Every command of a bank
+
+Each command is timed once from start to exit, beside release 0.6.0 and restic. MinIO runs in memory, behind a proxy that
+adds 30 ms to each round trip and allows 2 MiB in flight per connection. All tools encrypt, and the
+[read-back](reference/verification.md#read-back) is off. Each run makes new inputs, and `ARGS="--seed N"` repeats those of
+a seed in the JSON file.
+
+The disks are half random data and half text. A disk is imported after each change, and each backup is copied into a bank
+with another key. `delete` removes the oldest backup, and `prune` keeps only the newest. The exports of the last backup and
+of its copy are compared with the disk, and so is an export of cinderbank after `gc`.
+
+{large}
+
+{small}
+
+restic has a warm cache, and derives its key from a password in each command. Its commands are `backup --force`, `copy`,
+`restore`, `check`, `snapshots`, `stats --mode raw-data`, `forget`, `forget --prune` and `prune`. Unlike `delete`, its `forget`
+frees no space. Its sample is a tenth of its packs.
+
+MinIO counts the bytes that the copies of the large disk move:
+
+{moved}
+
+borg has no S3 support, so it is compared with a directory bank on the same disk. It uses its default compression, LZ4.
+
+{directory}
+
+### Many backups
+
+Ten volumes of 4 KiB have 10 or 100 daily backups each. Both versions of cinderbank get a copy of the same bank. restic's
+snapshots of a volume share their data, which makes its checks and deletions cheaper. `list` shows the newest 100 backups,
+and `prune` deletes the oldest backup of each volume. To keep the run short, release 0.6.0 runs each command in only one
+of the two banks, and lists and prunes only once.
+
+{few}
+
+{many}
+
+### Growth, start-up, clones and read-back
+
+- With ten times the disk, the time of a cinderbank command grows at most by a factor of {worst_seconds_large_disk_times_small},
+  and its requests by {worst_requests_large_disk_times_small}. With ten times the backups, these factors are {worst_seconds_1000_backups_times_100} and {worst_requests_1000_backups_times_100}.
+- For the CPU time of `bank list` with one backup and no proxy, the ratio is {startup_vs_0_6_0} against 0.6.0,
+  {startup_vs_restic} against restic, and {startup_vs_borg} against borg. These are medians of five rounds.
+- Six clones of a 128 MiB image have 4 MiB of their own each. One is imported first, and the others name it as their
+  relative. The ratio of the stored bytes is {clones_stored_vs_restic} against restic. Each clone is exported and compared.
+- With the default read-back, an import of the unchanged large disk after one day downloads {read_back_fetched_percent} % of its
+  backup, and takes {read_back_seconds_times_without} times as long. The mean over many days is a thirtieth.
+
+{caption}
 """,
     "growth": """
 ## Duration by volume size and usage

@@ -7,6 +7,7 @@ start, and no limit for all connections together.
 
 from __future__ import annotations
 
+import mmap
 import select
 import socket
 import subprocess
@@ -42,7 +43,7 @@ def relay(port: int, line: Line) -> Iterator[int]:
 def _carry(source: socket.socket, sink: socket.socket, line: Line) -> None:
     """One direction, until the source ends or one of the two fails."""
     window, half = line.window_bytes, line.round_trip_seconds / 2
-    ring = memoryview(bytearray(window))
+    ring = memoryview(mmap.mmap(-1, window, mmap.MAP_PRIVATE))  # a connection pays only for the pages that it uses
     travelling: deque[tuple[float, memoryview]] = deque()
     acknowledgements: deque[tuple[float, int]] = deque()
     at, free, is_open = 0, window, True

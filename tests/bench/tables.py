@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import chain, pairwise, product
 from statistics import mean, median
 
-from tests.bench import captions, cluster_figures, figures, names
+from tests.bench import captions, cluster_figures, commands_figures, commands_names, figures, names
 from tests.bench.figures import aging, nightly
 from tests.bench.measurement import Measurement, PartResult, of_one_run, summary
 
@@ -423,6 +423,65 @@ def _delta(rows: Rows) -> Blanks:
     }
 
 
+def _restored(rows: Rows) -> Blanks:
+    lines = []
+    for row in rows:
+        if row.counts and not row.error:
+            changed, stored = (row.counts[each] / MIB for each in (names.CHANGED_BYTES, names.STORED_BYTES))
+            lines.append((row.case, _number(changed), _number(stored), f"**{stored / changed:.2f}**"))
+    return {"stored": table(("MiB", "changed", "stored", "factor"), lines)}
+
+
+def _compared_commands(
+    rows: Rows, case: str, tools: Sequence[str], value: commands_figures.Value, actions: Iterable[str]
+) -> list[list[str]]:
+    """Return a line for each action: the value of the first tool, and the value and ratio of each other one."""
+    lines = []
+    for action in actions:
+        own, *peers = (commands_figures.median_of(value, commands_figures.Step(action, it, case), rows) for it in tools)
+        line = [action, _number(own, 2)]
+        for peer in peers:
+            line += [_number(peer, 2), _ratio(peer, own)]
+        lines.append(line)
+    return lines
+
+
+def _commands(rows: Rows) -> Blanks:
+    in_store = (names.OWN, commands_names.RELEASE, names.RESTIC)
+    head = ("cinderbank", "0.6.0", "ratio", "restic", "ratio")
+
+    def seconds(case: str, actions: dict[str, str]) -> Table:
+        lines = _compared_commands(rows, case, in_store, commands_figures.seconds, actions.values())
+        return table((f"{_size_of(rows, case)}, seconds", *head), lines)
+
+    def moved_mib(row: Measurement) -> float:
+        return commands_figures.moved_bytes(row) / MIB
+
+    large = commands_names.LARGE_DISK
+    copies = map(commands_names.copy_of, commands_names.DAYS.values())
+    in_directory = (commands_names.OWN_IN_DIRECTORY, names.BORG)
+    actions = commands_names.DISK_ACTIONS.values()
+    beside_borg = _compared_commands(rows, large, in_directory, commands_figures.seconds, actions)
+    return {
+        "large": seconds(large, commands_names.DISK_ACTIONS),
+        "small": seconds(commands_names.SMALL_DISK, commands_names.DISK_ACTIONS),
+        "moved": table(("MiB down and up", *head), _compared_commands(rows, large, in_store, moved_mib, copies)),
+        "directory": table((f"{_size_of(rows, large)}, seconds", "cinderbank", "borg", "ratio"), beside_borg),
+        "few": seconds(commands_names.FEW_BACKUPS, commands_names.HISTORY_ACTIONS),
+        "many": seconds(commands_names.MANY_BACKUPS, commands_names.HISTORY_ACTIONS),
+        **_by_name(rows, commands_figures.SUMMARY),
+    }
+
+
+def _size_of(rows: Rows, case: str) -> str:
+    for row in rows:
+        if row.case == case and row.size_gib:
+            return f"{row.size_gib * 1024:.0f} MiB"
+        if row.case == case and commands_names.BACKUPS in row.counts:
+            return f"{row.counts[commands_names.BACKUPS]:,} backups"
+    return case
+
+
 def _standby(rows: Rows) -> Blanks:
     seconds = [
         ("failover", _number(_median(rows, names.RESTORE, names.OWN_CEPH, case, "size_gib"), 0), str(found.count),
@@ -545,7 +604,9 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "ceph": _ceph,
     "standby": _standby,
     "delta": _delta,
+    "restored": _restored,
     "text": _text,
+    "commands": _commands,
     "far": _far,
     "wide": _wide,
     "path": _path,

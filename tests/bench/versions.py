@@ -1,4 +1,4 @@
-"""The two versions of cinderbank that benchmarks compare: this clone, and release 0.5.0 from git."""
+"""The versions of cinderbank that benchmarks compare: this clone, and releases from git."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BASELINE_COMMIT = "3eb6abe2"
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """A source tree. Both versions run with the Python and the libraries of this clone."""
+    """A source tree. All versions run with the Python and the libraries of this clone."""
 
     tool: str
     """The name under which its measurements are stored."""
@@ -42,12 +42,17 @@ CURRENT = Version(names.OWN, CLONE)
 
 
 def baseline() -> Version:
-    """Return release 0.5.0. The first call unpacks and compiles it."""
-    tree = CLONE / ".bench" / BASELINE_COMMIT
+    """Return release 0.5.0."""
+    return unpacked(names.BASELINE, BASELINE_COMMIT)
+
+
+def unpacked(tool: str, commit: str) -> Version:
+    """Return the release of this commit. The first call unpacks and compiles it."""
+    tree = CLONE / ".bench" / commit
     if not tree.exists():
         tree.parent.mkdir(exist_ok=True)
         with tempfile.TemporaryDirectory(dir=tree.parent) as folder:
-            releases.unpack(BASELINE_COMMIT, Path(folder, "tree")).rename(tree)
-    version = Version(names.BASELINE, tree)
+            releases.unpack(commit, Path(folder, "tree")).rename(tree)
+    version = Version(tool, tree)
     version.compile()
     return version
