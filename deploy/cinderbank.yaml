@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b2b1b5568c8e8827
+    cinderbank.io/schema-hash: e53dcaa3a2e17ba6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -804,9 +804,9 @@ spec:
                     minimum: 1
                   concurrentRequests:
                     description: Maximum number of concurrent S3 requests of each transfer, check or garbage
-                      collection. If unset, a transfer starts with about 6, and uses more while that makes
-                      it faster and they fit into the memory of its Job. In either case, SlowDown responses
-                      reduce the number.
+                      collection. A transfer also starts with this number, as far as the memory of its
+                      Job allows. If unset, it starts with about 6, and uses more while that makes it
+                      faster. In either case, SlowDown responses reduce the number.
                     type: integer
                     format: int64
                     maximum: 1000
@@ -2155,7 +2155,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d92be56d1506ffbc
+    cinderbank.io/schema-hash: 5a944825f56b9b5a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2555,9 +2555,9 @@ spec:
                         minimum: 1
                       concurrentRequests:
                         description: Maximum number of concurrent S3 requests of each transfer, check
-                          or garbage collection. If unset, a transfer starts with about 6, and uses more
-                          while that makes it faster and they fit into the memory of its Job. In either
-                          case, SlowDown responses reduce the number.
+                          or garbage collection. A transfer also starts with this number, as far as the
+                          memory of its Job allows. If unset, it starts with about 6, and uses more while
+                          that makes it faster. In either case, SlowDown responses reduce the number.
                         type: integer
                         format: int64
                         maximum: 1000

@@ -208,6 +208,10 @@ class Rclone(DiskTool):
         settings = {f"RCLONE_CONFIG_BENCH_{name}": value for name, value in remote.items()}
         self.environment = {"RCLONE_CONFIG": "/dev/null", **settings, **store.keys}
 
+    def connect_to(self, store: LocalStore) -> None:
+        """Let the next commands reach the same store at another address."""
+        self.environment = {**self.environment, "RCLONE_CONFIG_BENCH_ENDPOINT": store.endpoint}
+
     def backup(self) -> str:
         pieces = self.folder / "pieces"
         pieces.mkdir()

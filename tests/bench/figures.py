@@ -85,6 +85,7 @@ RATIOS: dict[str, Ratio] = {
     "far_backup_vs_rclone": Ratio("far", names.FULL, names.FAR, names.RCLONE_32),
     "far_restore_vs_rclone": Ratio("far", names.RESTORE, names.FAR, names.RCLONE_32),
     "far_backup_vs_restic": Ratio("far", names.FULL, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
+    "slow_restore_vs_rclone": Ratio("wide", names.RESTORE, names.SLOW, names.RCLONE_SAME_MEMORY),
     "far_restore_vs_restic": Ratio("far", names.RESTORE, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
     **{
         f"wide_{action}{name}": Ratio("wide", action, case, peer, peer_case=peer_case, what=what)
@@ -164,6 +165,7 @@ def _figures() -> dict[str, Figure]:
         "far_job_peak_rss_mib": partial(_peak_rss, "far"),
         "wide_peak_rss_mib": partial(_peak_rss, "wide", case=names.CHART_MEMORY),
         "wide_4x_memory_peak_rss_mib": partial(_peak_rss, "wide", case=names.MORE_MEMORY),
+        "slow_peak_rss_mib": partial(_peak_rss, "wide", case=names.SLOW),
         "wide_nearby_peak_rss_mib": partial(_peak_rss, "wide", case=names.NEAR),
         "import_peak_rss_mib": partial(_peak_rss, "import"),
         "ceph_job_peak_rss_mib": partial(_of_ceph, is_empty=False),

@@ -52,6 +52,7 @@ FAR, NEAR = "80 ms", "loopback"
 
 CHART_MEMORY, MORE_MEMORY = "the chart's", "four times"
 MEMORY_FACTORS = {CHART_MEMORY: 1, MORE_MEMORY: 4}
+SLOW = "64 KiB/s for each connection"
 """The cases of part `wide`, beside NEAR."""
 RCLONE_SAME_MEMORY = "rclone with the same memory"
 RESTORE_LAYERS, COPY_IN_POD = "restore with eight layers of patches", "copy of that backup, in a Pod"

@@ -25,6 +25,7 @@ ONLY = (
     "restic",
     "first",
     "baseline",
+    "slow",
     "nearby",
     "layers",
     "pod",

@@ -225,6 +225,12 @@ restore run at the same time, because both only wait for the proxy. rclone copie
 
 {limited}
 
+With 64 KiB/s for each connection, both restore 512 MiB in the chart's memory. rclone has 128 transfers, and the bank has
+`concurrentRequests: 256`. Without that setting, a restore needs [some minutes](reference/transports.md#latency-and-parallel-requests)
+to reach this speed.
+
+{slow}
+
 Without the proxy, these are the medians and the highest peaks of ten alternating rounds with 1 GiB:
 
 {nearby}

@@ -350,8 +350,13 @@ def _wide(rows: Rows) -> Blanks:
         own = _median(rows, action, names.OWN, names.NEAR, "mover_cpu_seconds")
         earlier = _median(rows, action, names.BASELINE, names.NEAR, "mover_cpu_seconds")
         nearby.append((action, _number(own), peak(action, names.OWN, names.NEAR), *compared(own, earlier)))
+    own = _median(rows, names.RESTORE, names.OWN, names.SLOW)
+    slow = [names.RESTORE, _number(own), peak(names.RESTORE, names.OWN, names.SLOW)]
+    slow += compared(own, _median(rows, names.RESTORE, names.RCLONE_SAME_MEMORY, names.SLOW))
+    slow.append(peak(names.RESTORE, names.RCLONE_SAME_MEMORY, names.SLOW))
     head = ("cinderbank", "peak MiB", "0.5.0", "ratio")
     return {
+        "slow": table(("seconds", "cinderbank", "peak MiB", "rclone", "ratio", "its peak MiB"), [slow]),
         "limited": table(("seconds", "memory", *head, "rclone", "ratio", "its peak MiB"), limited, texts=2),
         "nearby": table(("CPU seconds", *head), nearby),
     }

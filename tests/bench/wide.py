@@ -26,6 +26,9 @@ from tests.bench.relay import Line, relay
 from tests.bench.versions import CURRENT, Version, baseline
 
 LINE = Line(round_trip_seconds=0.0, window_bytes=128 << 10, bytes_per_second=MIB)
+SLOW_LINE = LINE._replace(bytes_per_second=64 << 10)
+SLOW_REQUESTS = 256
+"""rclone is told its number too. The search alone would take longer than this restore."""
 RCLONE_TRANSFERS = {names.CHART_MEMORY: 128, names.MORE_MEMORY: 384}
 """rclone has no memory budget. Each transfer takes 2 to 3 MiB, so these fill about that of a Job."""
 NEARBY_ROUNDS = 10
@@ -66,7 +69,8 @@ def run(bench: Bench, _stage: object) -> None:
     """`--only` selects sections, and keeps the earlier results of the others."""
     wants = bench.options.wants
     bench.keep(lambda row: not wants(_section_of(row)))
-    for name, section in (("own", _own), ("baseline", _baseline), ("rclone", _rclone), ("nearby", _nearby)):
+    sections = {"own": _own, "baseline": _baseline, "rclone": _rclone, "slow": _slow, "nearby": _nearby}
+    for name, section in sections.items():
         if wants(name):
             section(bench)
             bench.save()
@@ -77,18 +81,20 @@ def run(bench: Bench, _stage: object) -> None:
 def _section_of(row: Measurement) -> str:
     if row.case == names.NEAR:
         return "nearby"
+    if row.case == names.SLOW:
+        return "slow"
     by_action = {names.RESTORE_LAYERS: "layers", names.COPY_IN_POD: "pod"}
     by_tool = {names.OWN: "own", names.BASELINE: "baseline", names.RCLONE_SAME_MEMORY: "rclone"}
     return by_action.get(row.action) or by_tool[row.tool]
 
 
 @contextmanager
-def _set_up(bench: Bench, size_mib: int = 2048) -> Iterator[_Setup]:
+def _set_up(bench: Bench, size_mib: int = 2048, line: Line = LINE) -> Iterator[_Setup]:
     """The store is in memory, because it would share the disk with the volume."""
     with (
         tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as folder,
         local_store(in_memory=True, tls=True) as store,
-        relay(store.port, LINE) as port,
+        relay(store.port, line) as port,
     ):
         near = replace(store, folder=Path(folder))
         disk = near.folder / "disk"
@@ -129,6 +135,21 @@ def _rclone(bench: Bench) -> None:
             tool.name = names.RCLONE_SAME_MEMORY
             bench.versions[tool.name] = tool.version
             setup.round_trip(tool, case)
+
+
+def _slow(bench: Bench) -> None:
+    """The disk has one file for each of rclone's transfers, so that none of them is idle."""
+    with _set_up(bench, 512, SLOW_LINE) as setup:
+        own = setup.job(CURRENT, setup.near)
+        rclone = Rclone(setup.near, setup.disk, RCLONE_TRANSFERS[names.CHART_MEMORY])
+        rclone.name = names.RCLONE_SAME_MEMORY
+        bench.versions[rclone.name] = rclone.version
+        own.access = replace(own.access, concurrent_requests=SLOW_REQUESTS)
+        for tool in (own, rclone):
+            tool.run(tool.backup())
+            tool.backed_up()
+            tool.connect_to(setup.limited)
+            setup.restore(tool, names.RESTORE, names.SLOW)
 
 
 def _nearby(bench: Bench) -> None:

@@ -317,9 +317,9 @@ class BankLimits(ApiModel):
     running. A value that is too low for a transfer to finish is rejected with the reason LimitsTooLow. If unset,
     bandwidth is not limited."""
     concurrent_requests: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Maximum number of concurrent S3 requests of each transfer, check or garbage collection. If unset, a transfer starts
-    with about 6, and uses more while that makes it faster and they fit into the memory of its Job. In either case,
-    SlowDown responses reduce the number."""
+    """Maximum number of concurrent S3 requests of each transfer, check or garbage collection. A transfer also starts
+    with this number, as far as the memory of its Job allows. If unset, it starts with about 6, and uses more while that
+    makes it faster. In either case, SlowDown responses reduce the number."""
 
 
 class PlainCopy(StrEnum):

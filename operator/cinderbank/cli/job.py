@@ -231,6 +231,10 @@ def _run_transfer(
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
     bank = open_bank(0)
+    is_repeated = isinstance(request, BackupTransfer | RestoreTransfer) and request.attempt > 1
+    if is_repeated and bank.store.limiter is not None:
+        # On a thin link, the first attempt may have started more chunks than can finish within noProgress.
+        bank.store.limiter.start_small()
     glance, keys = (None, None) if volume else _open_cloud(access, stack)
     match request:
         case BackupTransfer():

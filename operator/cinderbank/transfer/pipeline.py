@@ -177,13 +177,12 @@ class Pipeline:
 
     def _submit_chunks(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes], pool: ChunkPool) -> None:
         group: PackWriter | None = None
-        for piece in pieces:
-            if isinstance(piece, Holes):
-                self._add_holes(piece)
+        for offered in pieces:
+            if isinstance(offered, Holes):
+                self._add_holes(offered)
                 continue
-            stored = self._known(piece.index)
-            if self._source is not None and isinstance(piece, UnreadChunk) and piece.hash is None:
-                piece = self._with_resumed_hash(piece, stored)
+            stored = self._known(offered.index)
+            piece = self._with_resumed_hash(offered, stored)
             group = self._advance_group(piece.index, group)
             if self._reuse_without_reading(piece, stored, group):
                 continue
@@ -195,9 +194,13 @@ class Pipeline:
         if group:
             group.leave()
 
-    def _with_resumed_hash(self, chunk: UnreadChunk, stored: Sequence[StoredChunk]) -> UnreadChunk:
+    def _with_resumed_hash(
+        self, chunk: PlainChunk | UnreadChunk, stored: Sequence[StoredChunk]
+    ) -> PlainChunk | UnreadChunk:
         """Give a chunk of a copy the hash with which an earlier attempt has stored it in full. The journal names the
         original by its content hash, so that attempt has read and verified the same bytes."""
+        if self._source is None or isinstance(chunk, PlainChunk) or chunk.hash is not None:
+            return chunk
         for each in stored:
             if each.session == self._writer.session and not each.packs:
                 return replace(chunk, hash=each.entry.hash, allocation=each.entry.allocation)

@@ -169,7 +169,7 @@ def test_requests_follow_the_search(
 
 
 def test_an_update_downloads_only_24_mib_at_once_from_a_store_of_unknown_speed(tmp_path: Path) -> None:
-    content = b"x" * (40 * MIB)
+    content = os.urandom(40 * MIB)
     store = Distant()
     bank = bank_on(store)
     bank.open_session(SITE, BACKUP, VOLUME)

@@ -268,8 +268,10 @@ class BackupReader:
     def _read_chunk(self, entry: Entry, on_previous: OnPrevious | None) -> Buffer:
         full, *packs = self.manifest.objects(entry)
         key, length = full.key, self.geometry.chunk_length(entry.index)
+        for limiter in self.lines:
+            limiter.record_stored_share(full.stored_bytes / self.geometry.chunk_bytes)
         with self._packs.fetching(packs, self._fetch_pack) as fetched:
-            body = self._store.get(key, chunk.max_object_bytes(length))
+            body = self._store.get_in_ranges(key, chunk.max_object_bytes(length), full.stored_bytes)
         patches = self._extract_patches(entry, packs, fetched)
         del fetched
         if body is None:
@@ -336,11 +338,11 @@ class BackupReader:
         return patches
 
     def _fetch_pack(self, pack: StoredObject) -> Pack:
-        body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
+        body = self._store.get_in_ranges(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes), pack.stored_bytes)
         if body is None:
             raise DataCorrupt(f"{pack.key} is missing")
         with self._acquire_decoder() as envelope:
-            return decode_pack(envelope, body, self.geometry.chunk_bytes, pack.key)
+            return decode_pack(envelope, bytes(body), self.geometry.chunk_bytes, pack.key)
 
     @contextmanager
     def _acquire_decoder(self) -> Iterator[Envelope]:

@@ -181,7 +181,7 @@ class Envelope:
 
     def decode(
         self,
-        body: bytes,
+        body: bytes | bytearray,
         plain_bytes: int,
         key: str,
         *,
@@ -201,7 +201,7 @@ class Envelope:
             raise DataCorrupt(f"{key}: header says {header.plain_bytes} plain bytes, expected {plain_bytes}")
         payload: Buffer = memoryview(body)[HEADER_BYTES:]
         if header.encryption != ENCRYPTION_NONE:
-            payload = self._decrypt(header, body[:HEADER_BYTES], payload, key)
+            payload = self._decrypt(header, bytes(body[:HEADER_BYTES]), payload, key)
         elif self._keys is not None:
             raise DataCorrupt(f"{key}: is not encrypted, but its backup is")
         return self._unpack_payload(header, payload, key)
@@ -263,7 +263,7 @@ class Header:
     holds: EnvelopeKind = EnvelopeKind.BY_KEY
 
     @classmethod
-    def parse(cls, body: bytes, key: str) -> Header:
+    def parse(cls, body: bytes | bytearray, key: str) -> Header:
         """Parse the header of an object. Raises DataCorrupt, or Unsupported for a header of a newer version."""
         if len(body) < HEADER_BYTES:
             raise DataCorrupt(f"{key}: {len(body)} bytes are too few for a header")

@@ -3,7 +3,7 @@
 
     throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
     the store   SlowDown, a connection reset or a time-out halves the requests
-    the user    concurrentRequests and the bandwidth
+    the user    the bandwidth; concurrentRequests, which also stands in for the measured throughput
     memory      `bank.store.resources`
 """
 
@@ -17,8 +17,15 @@ IN_FLIGHT_BYTES = 24 << 20
 """The amount that may always be sent at once, even before the throughput has been measured."""
 MAX_POOL_CHUNKS = 64
 """With the default memory budget. Each chunk in flight needs a thread and a connection."""
-MAX_REQUESTS = 96
-"""Covers the requests for `MAX_POOL_CHUNKS` chunks, plus those for packs and listings."""
+MAX_REQUESTS = 256
+"""With the default memory budget. Only downloads in ranges need so many. Each has a thread and a connection."""
+MAX_RANGES = 16
+"""Of one chunk."""
+STORED_SHARE_CHUNKS = 8
+"""The mean stored size follows about this many chunks. With more, a thin link is flooded when large ones follow small."""
+
+_MIN_STORED_SHARE = 0.01
+"""Smaller chunks count as this share. It already allows more than any pool has."""
 
 MAX_BYTES_PER_SECOND = 1 << 30
 """No job is faster."""
@@ -42,6 +49,10 @@ class ConcurrencyState(NamedTuple):
     allowed: int
     """The current limit of concurrent requests: the maximum `most`, or fewer after SlowDown."""
     wanted_bytes_per_second: int
+    starts_at_most: bool = False
+    """True if the user has said that the connection carries `most` requests."""
+    stored_share: float = 1.0
+    """The mean stored size of the latest downloaded chunks, as a share of the chunk size."""
     running: int = 0
     sending_bytes: int = 0
     mean_running: float = 0.0
@@ -94,9 +105,14 @@ def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_onc
     return pace._replace(allowed=max(MIN_REQUESTS, min(pace.allowed, at_once) // 2), halved_at=now)
 
 
+def record_stored_share(state: ConcurrencyState, share: float) -> ConcurrencyState:
+    share = min(1.0, max(share, _MIN_STORED_SHARE))
+    return state._replace(stored_share=state.stored_share + (share - state.stored_share) / STORED_SHARE_CHUNKS)
+
+
 def max_downloads(state: ConcurrencyState, chunk_bytes: int) -> int:
     """Return how many chunks may be read at once. `may_begin` cannot limit their bytes, which it does not know."""
-    return max(MIN_DOWNLOADS, int(_max_bytes_in_flight(state) // chunk_bytes))
+    return max(MIN_DOWNLOADS, int(_max_bytes_in_flight(state) / (chunk_bytes * state.stored_share)))
 
 
 def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
@@ -113,8 +129,11 @@ def _extra_chunks(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) ->
 
 
 def _max_bytes_in_flight(state: ConcurrencyState) -> float:
-    measured = state.carried_bytes / state.busy_seconds if state.busy_seconds else 0
-    return max(IN_FLIGHT_BYTES, MAX_DRAIN_SECONDS * min(measured, state.wanted_bytes_per_second))
+    bytes_per_second: float = state.wanted_bytes_per_second
+    if not state.starts_at_most:
+        measured = state.carried_bytes / state.busy_seconds if state.busy_seconds else 0
+        bytes_per_second = min(measured, bytes_per_second)
+    return max(IN_FLIGHT_BYTES, MAX_DRAIN_SECONDS * bytes_per_second)
 
 
 def _decay_averages(state: ConcurrencyState, now: float) -> ConcurrencyState:

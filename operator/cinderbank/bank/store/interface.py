@@ -114,6 +114,11 @@ class ObjectStore(Protocol):
         """Return the whole object, or None when the store says that it is absent. Raises DataCorrupt, before the body
         is read, when it is larger than `max_bytes`; DataWithheld when it is in an archive."""
 
+    def get_in_ranges(self, key: str, max_bytes: int, expected_bytes: int) -> bytes | bytearray | None:
+        """Return what `get` returns, whether or not the object has `expected_bytes`. A store may download it in as many
+        ranges at once as its `limiter` says."""
+        return self.get(key, max_bytes)
+
     def head(self, key: str) -> int | None:
         """Return the size of the object in bytes, or None when it is absent."""
 

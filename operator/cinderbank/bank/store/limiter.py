@@ -30,7 +30,13 @@ class RequestLimiter:
         bandwidth_bytes_per_second: int | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.pace = concurrency.initial_state(most or max_requests(), bandwidth_bytes_per_second)
+        """`most` is the user's number of requests, at which a transfer also starts."""
+        state = concurrency.initial_state(most or max_requests(), bandwidth_bytes_per_second)
+        self.pace = state._replace(starts_at_most=most is not None)
+        self.serves_ranges = False
+        """Set by the store: True while it can download an object in ranges."""
+        self.ranges = 1
+        """Set by the transfer: the number of ranges in which it wants each chunk."""
         self.watchers: list[Callable[[], None]] = []
         """Called after each change of `pace`, without a lock."""
         self.proven_bytes = 0
@@ -38,6 +44,16 @@ class RequestLimiter:
         self.clock = clock
         self._downloads = 0
         self._changed = threading.Condition()
+
+    def start_small(self) -> None:
+        """Let the next transfer search from the fewest chunks on. The user's number remains the maximum."""
+        with self._changed:
+            self.pace = self.pace._replace(starts_at_most=False)
+
+    def record_stored_share(self, share: float) -> None:
+        """Record the stored size of a chunk whose download begins, as a share of the chunk size."""
+        with self._changed:
+            self.pace = concurrency.record_stored_share(self.pace, share)
 
     @contextmanager
     def request(self, sent_bytes: int = 0) -> Iterator[RequestOutcome]:

@@ -1,9 +1,8 @@
-"""Keeps as many requests and chunks in flight as `bank.store.window` and `bank.store.concurrency` allow."""
+"""Keeps as many requests and chunks in flight as `bank.store.pool_size` allows."""
 
 from __future__ import annotations
 
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
@@ -11,10 +10,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import ParamSpec, TypeVar
 
-from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, ObjectStore
 from cinderbank.bank.store.limiter import RequestLimiter
-from cinderbank.bank.store.window import open_window, record_chunk
+from cinderbank.bank.store.pool_size import ChunkStart, PoolSize
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -54,14 +52,9 @@ class ChunkPool(Executor):
         sources: Sequence[RequestLimiter] | None = None,
     ) -> None:
         self.most = max(least, most)
-        self._least = least
-        self._chunk_bytes = chunk_bytes
         self._limiters = lines
-        self._sources = lines if sources is None else sources
-        self._clock = lines[0].clock if lines else time.monotonic
-        proven_size = max((limiter.proven_bytes for limiter in lines), default=0) // chunk_bytes
-        self._window = open_window(max(least, min(most, proven_size)), self._clock())
-        self._start_times: deque[float] = deque()
+        self._size = PoolSize(lines, lines if sources is None else sources, chunk_bytes, least, self.most)
+        self._starts: deque[ChunkStart] = deque()
         """Of the chunks that `ahead` has in flight."""
         self._pool = ThreadPoolExecutor(threads or self.most, thread_name_prefix="chunk-")
         self._changed = threading.Condition()
@@ -81,21 +74,20 @@ class ChunkPool(Executor):
         with self._changed:
             self._changed.wait_for(self._has_free_slot)
             self._used_slots += 1
-        on_done = partial(self._on_done, self._clock())
+            on_done = partial(self._on_done, self._size.begin())
         future = self._pool.submit(call, *args, **kwargs)
         future.add_done_callback(on_done)
         return future
 
-    def _on_done(self, began_at: float, future: Future[T]) -> None:
+    def _on_done(self, start: ChunkStart, future: Future[T]) -> None:
         if future.cancelled() or future.exception() is not None:
             self.has_failed = True
-        self._release_slot(began_at)
+        self._release_slot(start)
 
-    def _release_slot(self, began_at: float) -> None:
+    def _release_slot(self, start: ChunkStart) -> None:
         with self._changed:
             self._used_slots -= 1
-            now = self._clock()
-            self._window = record_chunk(self._window, now, now - began_at, self._least, self._upper_bound())
+            self._size.end(start)
             self._changed.notify()
 
     def ahead(
@@ -122,7 +114,7 @@ class ChunkPool(Executor):
                 is_chunk = pending[0][1] is not None
                 yield pending.popleft()
                 if is_chunk:
-                    self._release_slot(self._start_times.popleft())
+                    self._release_slot(self._starts.popleft())
             elif (read := next(rest, None)) is None:
                 has_more = False
             else:
@@ -130,7 +122,7 @@ class ChunkPool(Executor):
 
     def _start(self, call: Callable[[], T]) -> Future[T]:
         self._used_slots += 1
-        self._start_times.append(self._clock())
+        self._starts.append(self._size.begin())
         future = self._pool.submit(call)
         future.add_done_callback(lambda _: self._wake())
         return future
@@ -141,12 +133,7 @@ class ChunkPool(Executor):
     @property
     def size(self) -> int:
         """The number of chunks that may be in flight now."""
-        return min(self._window.size, self._upper_bound())
-
-    def _upper_bound(self) -> int:
-        requests = sum(limiter.pace.allowed for limiter in self._limiters)
-        downloads = [concurrency.max_downloads(limiter.pace, self._chunk_bytes) for limiter in self._sources]
-        return max(self._least, min(self.most, self._least + requests, *downloads))
+        return self._size.chunks
 
     def _wake(self) -> None:
         with self._changed:
@@ -156,4 +143,4 @@ class ChunkPool(Executor):
         self._pool.shutdown(cancel_futures=kind is not None)
         for limiter in self._limiters:
             limiter.watchers.remove(self._wake)
-            limiter.proven_bytes = self._window.proven_size * self._chunk_bytes
+        self._size.close()

@@ -20,8 +20,9 @@ _MIN_BUFFER_BYTES = 96 << 20
 """Holds the chunks with which every transfer starts."""
 _FRAGMENTATION_FACTOR = 1.5
 _MAX_THREADS = 256
-"""With any budget. A copy then stays below the common limit of 1024 open files."""
-STACK_BYTES = 1 << 20
+_MAX_CONNECTIONS = 384
+"""For each store, with any budget. A copy then stays below the common limit of 1024 open files."""
+STACK_BYTES = 512 << 10
 """With the default of 8 MiB, the threads for many chunks in flight would use up a limit such as `ulimit -d`."""
 
 _budget_bytes = DEFAULT_BUDGET_BYTES
@@ -68,7 +69,7 @@ def max_pool_chunks() -> int:
 
 
 def max_requests() -> int:
-    return MAX_REQUESTS * max_pool_chunks() // MAX_POOL_CHUNKS
+    return min(_MAX_CONNECTIONS, scale_to_budget(MAX_REQUESTS))
 
 
 def max_chunks_in_memory(chunk_bytes: int, reserved_bytes: int) -> int:

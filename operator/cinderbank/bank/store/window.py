@@ -1,5 +1,6 @@
-"""Searches for the number of chunks in flight that gives a transfer its highest throughput. Pure functions.
+"""Searches for the size that gives a transfer its highest throughput. Pure functions.
 
+The size is a number of connections: one for each chunk in flight, or one for each range (`bank.store.pool_size`).
 The search measures chunks per second in rounds, and tries another size from time to time. It need not know whether
 the store, the network, the disk or the CPU is the limit (docs/adr/0066-transfers-find-their-concurrency.md).
 
@@ -10,6 +11,8 @@ the store, the network, the disk or the CPU is the limit (docs/adr/0066-transfer
     HOLD     keeps the size for a long round       GROW and DRAIN alternately; DRAIN after a failed GROW
     DRAIN    lets the surplus chunks finish        SHRINK
     SHRINK   tries fewer chunks                    DRAIN if that cost nothing, else HOLD with the earlier size
+
+To tune it, change a constant below and compare the output of `python -m tests.bench.wide_simulation`.
 """
 
 from __future__ import annotations
@@ -18,24 +21,46 @@ from enum import Enum, auto
 from math import ceil
 from typing import NamedTuple
 
-_CAUTIOUS_FACTOR = 1.5
+# The steps. Larger ones reach the best size sooner, and take more memory and connections for a trial that fails.
 _GROWTH_FACTOR = 2.0
+"""At the start, and after growth that has paid off."""
 _LEAP_FACTOR = 4.0
+"""After growth that has paid off with slow chunks."""
 _SLOW_CHUNK_SECONDS = 1.0
 """With slower chunks, a round takes so long that it is worth the memory to leap."""
+_CAUTIOUS_FACTOR = 1.5
+"""For a trial after HOLD."""
 _SHRINK_FACTOR = 0.75
 
-_MIN_GAIN = 1.12
-"""A smaller rise of the throughput may be noise."""
-_MIN_KEPT_THROUGHPUT = 0.95
+# The verdicts. Stricter ones resist noise, and settle on a smaller size.
 _MIN_USEFUL_SHARE = 0.5
-"""Growth continues at once if this share of the added chunks has paid off."""
+"""Growth continues at once if this share of the added size has paid off."""
+_MIN_GAIN = 1.12
+"""Otherwise a part of it is kept, if the throughput has risen by this factor. A smaller rise may be noise."""
 _SPARE_FACTOR = 1.25
-"""Chunks finish in bursts, so the calculated number would leave the bottleneck idle at times."""
+"""Is added to that part. Chunks finish in bursts, so the calculated size would leave the bottleneck idle at times."""
+_MIN_KEPT_THROUGHPUT = 0.95
+"""A smaller size is kept if it has this share of the throughput."""
 
+# The length of a round. Longer ones have less noise, and react later.
 _MIN_ROUND_SECONDS = 0.3
 _MAX_SMOOTHING_SECONDS = 3.0
+_ROUNDS_PER_AGE = 5
+"""Between those two, a round lasts for this fraction of the transfer so far: a young transfer must decide fast."""
+_MIN_ROUND_CHUNK_TIMES = 0.7
+"""A round also lasts about as long as a chunk."""
 _HOLD_ROUNDS = 4
+"""HOLD is this many times as long. With more, the trials cost less."""
+
+
+class Bounds(NamedTuple):
+    least: int
+    most: int
+    most_chunks: int
+    """A larger size has more ranges, not more chunks."""
+
+    def clamp(self, size: int) -> int:
+        return max(self.least, min(self.most, size))
 
 
 class _Phase(Enum):
@@ -50,6 +75,8 @@ class _Phase(Enum):
 class _Round(NamedTuple):
     began_at: float
     min_seconds: float
+    wave_chunks: int
+    """The number of chunks that are in flight together."""
     chunks: int = 0
     seconds: float = 0.0
     """The sum of the times for which the finished chunks were in flight."""
@@ -63,7 +90,6 @@ class _Round(NamedTuple):
 
 class Window(NamedTuple):
     size: int
-    """The number of chunks that may be in flight now."""
     proven_size: int
     """The size to return to if a trial fails."""
     opened_at: float
@@ -73,13 +99,17 @@ class Window(NamedTuple):
     shrinks_next: bool = False
 
 
-def open_window(size: int, now: float) -> Window:
-    return Window(size, size, now, _Round(now, _MIN_ROUND_SECONDS))
+def open_window(size: int, now: float, bounds: Bounds) -> Window:
+    return Window(size, size, now, _Round(now, _MIN_ROUND_SECONDS, min(size, bounds.most_chunks)))
 
 
-def record_chunk(window: Window, now: float, seconds: float, least: int, most: int) -> Window:
-    """Return the window after a chunk has finished that was in flight for `seconds`. A new size is between `least`
-    and `most`."""
+def restart_round(window: Window, now: float, bounds: Bounds) -> Window:
+    """Return the window without the measurements of this round."""
+    return window._replace(round=_Round(now, window.round.min_seconds, _wave_chunks(window, bounds)))
+
+
+def record_chunk(window: Window, now: float, seconds: float, bounds: Bounds) -> Window:
+    """Return the window after a chunk has finished that was in flight for `seconds`."""
     measured = window.round._replace(
         chunks=window.round.chunks + 1,
         seconds=window.round.seconds + seconds,
@@ -91,24 +121,27 @@ def record_chunk(window: Window, now: float, seconds: float, least: int, most: i
     if window.phase is _Phase.DRAIN:
         window = window._replace(phase=_Phase.SHRINK)
     else:
-        window = _next_phase(window, measured.chunks / (now - measured.began_at), least, most)
-    size = max(least, min(most, window.size))
-    return window._replace(size=size, round=_Round(now, _min_round_seconds(window, now)))
+        window = _next_phase(window, measured.chunks / (now - measured.began_at), bounds.least, bounds.most)
+    window = window._replace(size=bounds.clamp(window.size))
+    return window._replace(round=_Round(now, _min_round_seconds(window, now), _wave_chunks(window, bounds)))
+
+
+def _wave_chunks(window: Window, bounds: Bounds) -> int:
+    size = window.proven_size if window.phase is _Phase.DRAIN else window.size
+    return min(size, bounds.most_chunks)
 
 
 def _is_round_over(window: Window, now: float) -> bool:
     measured = window.round
-    if window.phase is _Phase.DRAIN:
-        return measured.chunks >= window.proven_size
     # Chunks that start together finish together, so a part of such a wave would give a wrong throughput.
-    has_whole_waves = measured.chunks % window.size == 0
-    return has_whole_waves and now - measured.began_at >= measured.min_seconds
+    if measured.chunks % measured.wave_chunks:
+        return False
+    return window.phase is _Phase.DRAIN or now - measured.began_at >= measured.min_seconds
 
 
 def _min_round_seconds(window: Window, now: float) -> float:
-    # A young transfer must decide fast. An older one can afford longer rounds, which have less noise.
-    smoothing_seconds = min(_MAX_SMOOTHING_SECONDS, (now - window.opened_at) / 5)
-    seconds = max(_MIN_ROUND_SECONDS, smoothing_seconds, 0.7 * window.round.chunk_seconds)
+    smoothing_seconds = min(_MAX_SMOOTHING_SECONDS, (now - window.opened_at) / _ROUNDS_PER_AGE)
+    seconds = max(_MIN_ROUND_SECONDS, smoothing_seconds, _MIN_ROUND_CHUNK_TIMES * window.round.chunk_seconds)
     return _HOLD_ROUNDS * seconds if window.phase is _Phase.HOLD else seconds
 
 

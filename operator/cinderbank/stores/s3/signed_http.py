@@ -25,7 +25,6 @@ import urllib3
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
 from cinderbank.address_filter import install_address_filter
-from cinderbank.bank.store.concurrency import MAX_REQUESTS
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.bank.store.resources import max_requests
@@ -212,8 +211,6 @@ def _bypasses_proxy(address: SplitResult, proxies: dict[str, str]) -> bool:
 
 CONNECT_SECONDS = 10.0
 READ_SECONDS = 60.0
-POOL_CONNECTIONS = MAX_REQUESTS
-"""The fewest idle connections to keep. With a distant object store, the round trips for a new one are expensive."""
 SEND_BYTES = 256 << 10
 """A body is given to the socket in pieces of this size, as the timeout holds for each piece as a whole."""
 CA_VARIABLE = "AWS_CA_BUNDLE"
@@ -224,7 +221,7 @@ def create_pool(location: S3Location) -> urllib3.PoolManager:
     AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec for an invalid proxy or CA file."""
     options: dict[str, Any] = {
         "num_pools": 4,
-        "maxsize": max(POOL_CONNECTIONS, max_requests()),
+        "maxsize": max_requests(),  # with a distant store, the round trips for a new connection are expensive
         "retries": False,  # only `S3Store` retries
         "timeout": urllib3.Timeout(connect=CONNECT_SECONDS, read=READ_SECONDS),
         **_tls_options(location),

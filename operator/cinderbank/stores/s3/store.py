@@ -12,11 +12,12 @@ import math
 import re
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from operator import attrgetter
 from typing import TypeVar
 from xml.sax.saxutils import escape
@@ -27,6 +28,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, OutOfTime, PeekResult, body_bytes
 from cinderbank.bank.store.limiter import RequestLimiter, RequestOutcome
+from cinderbank.bank.store.resources import max_requests
 from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version, VersionedStore
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.stores.patience import Outage, Patience
@@ -44,6 +46,7 @@ from cinderbank.stores.s3.errors import (
     problem_of_response,
 )
 from cinderbank.stores.s3.put_headers import Checksum, lock_headers
+from cinderbank.stores.s3.ranges import ByteRange, ReceivedRange, read_range, split_object
 from cinderbank.stores.s3.retries import SHORT_TRIES, Retries, Tries
 from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, read_problem
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
@@ -118,6 +121,9 @@ class S3Store(VersionedStore):
         self._bandwidth = bandwidth
         self._listing_seconds = listing_seconds
         self.limiter = limiter
+        if limiter is not None:
+            limiter.serves_ranges = True
+        self._range_threads = ThreadPoolExecutor(max_requests(), thread_name_prefix="range-")
         self._has_conditional_put = True
         self._has_bulk_delete = True
         self._deletes_slowly = False
@@ -138,6 +144,7 @@ class S3Store(VersionedStore):
     def close(self) -> None:
         with suppress(ValueError):  # it has no patience of a caller, or is closed twice
             self._patience.aborts.remove(self._abort_work)
+        self._range_threads.shutdown(wait=False)
         self._http.close()
         self._keys.close()
 
@@ -173,6 +180,42 @@ class S3Store(VersionedStore):
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         return self._retry("GET", key, lambda: self._get(key, max_bytes))
+
+    def get_in_ranges(self, key: str, max_bytes: int, expected_bytes: int) -> bytes | bytearray | None:
+        limiter = self.limiter
+        if limiter is None or not limiter.serves_ranges or expected_bytes > max_bytes:
+            return self.get(key, max_bytes)
+        ranges = split_object(expected_bytes, limiter.ranges)
+        if len(ranges) == 1:
+            return self.get(key, max_bytes)
+        if (joined := self._join_ranges(key, ranges)) is not None:
+            return joined
+        # Only the response for the whole object shows what is stored. If it exists, later ranges may fail as well, and
+        # would double the downloads.
+        whole = self.get(key, max_bytes)
+        if whole is not None:
+            limiter.serves_ranges = False
+        return whole
+
+    def _join_ranges(self, key: str, ranges: Sequence[ByteRange]) -> bytearray | None:
+        """Download these ranges at once, and retry each by itself. Return None unless all are of one object."""
+        body = bytearray(ranges[-1].end)
+        requests = [partial(self._get_range, key, each, body) for each in ranges]
+        futures = [self._range_threads.submit(self._retry, "GET", key, request) for request in requests]
+        wait(futures)
+        received = [future.result() for future in futures]
+        etags = {each.etag for each in received if each is not None}
+        return body if None not in received and len(etags) == 1 else None
+
+    def _get_range(self, key: str, wanted: ByteRange, body: bytearray) -> ReceivedRange | None:
+        with self._http.send("GET", self._root + key, headers=wanted.header) as response:
+            if response.status in (200, 206):
+                _object_length(response)  # the page of a proxy is an outage
+                return read_range(response, wanted, body, self._bandwidth)
+            problem = read_problem(response)
+        if problem.status == 416 or problem.code in ABSENT_CODES or problem.may_be_a_feature:
+            return None
+        raise problem
 
     def get_version(self, version: Version, max_bytes: int) -> bytes | None:
         return self._retry("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
@@ -573,7 +616,7 @@ class S3Store(VersionedStore):
                     found = call()
                     self._keys.worked(keys)
                     tries.record_success()
-                    outcome.received_bytes = len(found) if isinstance(found, bytes) else 0
+                    outcome.received_bytes = _received_bytes(found)
                     return found
                 except CinderbankError:
                     raise
@@ -598,6 +641,12 @@ class S3Store(VersionedStore):
                 # No `from`: an exception of the HTTP client may hold what was sent.
                 raise failure from None
             renewals += 1
+
+
+def _received_bytes(result: object) -> int:
+    if isinstance(result, ReceivedRange):
+        return result.size_bytes
+    return len(result) if isinstance(result, bytes) else 0
 
 
 def _is_from_swift(response: urllib3.BaseHTTPResponse) -> bool:

@@ -6,7 +6,7 @@ from math import inf
 
 import pytest
 
-from cinderbank.bank.store.window import open_window, record_chunk
+from cinderbank.bank.store.window import Bounds, open_window, record_chunk
 
 LEAST = 6
 pytestmark = pytest.mark.parametrize("seed", range(3))
@@ -30,7 +30,8 @@ class Link:
     def __post_init__(self):
         self.random = random.Random(self.seed)
         self.now = 0.0
-        self.window = open_window(LEAST, self.now)
+        self.bounds = Bounds(LEAST, self.most, self.most)
+        self.window = open_window(LEAST, self.now, self.bounds)
         self.sending = []
         """The start time and the remaining work of each chunk."""
         self.computing = []
@@ -70,7 +71,7 @@ class Link:
             self.computing.append((first[0], free_at + self._noise() / self.cpu_capacity))
         else:
             began_at, _ = self.computing.pop(0)
-            self.window = record_chunk(self.window, self.now, self.now - began_at, LEAST, self.most)
+            self.window = record_chunk(self.window, self.now, self.now - began_at, self.bounds)
             self.sizes.append(self.window.size)
 
 
@@ -136,11 +137,12 @@ def test_a_slow_first_round_is_no_reason_to_keep_growing(seed):
     """With TLS to a nearby store, the first round has half the throughput of later ones, whatever their size."""
     noise = random.Random(seed)
     now = 0.0
-    window = open_window(LEAST, now)
+    bounds = Bounds(LEAST, 40, 40)
+    window = open_window(LEAST, now, bounds)
     sizes = []
     for number in range(400):
         chunks_per_second = 15 if number < LEAST else 30
         now += noise.uniform(0.9, 1.1) / chunks_per_second
-        window = record_chunk(window, now, window.size / chunks_per_second, LEAST, 40)
+        window = record_chunk(window, now, window.size / chunks_per_second, bounds)
         sizes.append(window.size)
     assert max(sizes) == 2 * LEAST
