@@ -18,12 +18,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from itertools import groupby, pairwise
+from pathlib import Path
 
 from cachetools import LRUCache
 
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
+from cinderbank.stores import mounts
 from cinderbank.stores.host_lock import NO_SPACE_ERRNOS, WRITER_OFFSETS, Host, HostLock
 from cinderbank.stores.ownership import PRIVATE_DIRECTORY, PRIVATE_FILE, BankAccess
 
@@ -101,6 +103,10 @@ class FilesystemStore(ObjectStore):
 
     def has_stale_listings(self) -> bool:
         return False
+
+    def is_local(self) -> bool:
+        mount = mounts.mount_of(Path(os.path.realpath(self.path)), mounts.read(mounts.PROC_MOUNTS))
+        return mount is not None and mount.is_local
 
     def where(self) -> str:
         return self.path

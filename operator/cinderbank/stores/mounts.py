@@ -11,12 +11,18 @@ PROC_MOUNTS, FSTAB = "/proc/self/mounts", "/etc/fstab"
 _LOCAL_LOCK_OPTIONS = frozenset({"nolock", "local_lock=all", "local_lock=posix", "nobrl", "localflocks"})
 _LOCAL_LOCK_TYPES = ("fuse.", "9p", "virtiofs", "vboxsf")
 """File systems that other hosts may mount too, and that need not pass locks on. Disks under FUSE are `fuseblk`."""
+_DISK_TYPES = frozenset({"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "exfat", "vfat", "tmpfs", "overlay"})
 
 
 class Mount(NamedTuple):
     point: Path
     type: str
     options: frozenset[str]
+
+    @property
+    def is_local(self) -> bool:
+        """True for the common file systems that are not reached through a network."""
+        return self.type in _DISK_TYPES
 
     @property
     def shares_locks(self) -> bool:

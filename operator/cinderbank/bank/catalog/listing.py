@@ -192,6 +192,9 @@ def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
 
 def _read_entries(store: ObjectStore, keys: Iterable[CommitKey]) -> Iterator[CatalogEntry | None]:
     """Yield `read_entry` of each key, in order. Reads at most `READERS` keys ahead."""
+    if store.is_local():
+        yield from (read_entry(store, key) for key in keys)
+        return
     with closing(run_parallel((partial(read_entry, store, key) for key in keys), READERS)) as reading:
         yield from map(Future.result, reading)
 

@@ -138,6 +138,10 @@ class ObjectStore(Protocol):
         """Return True if listings can lag behind the objects (`bank.store.consistency`). May send a request to find out.
         It has no default, because deletions rely on it: a wrapper must forward it."""
 
+    def is_local(self) -> bool:
+        """Return True if a small read has no latency to hide, so that threads would only cost CPU time."""
+        return False
+
     def read_server_time(self) -> datetime | None:
         """Return the store's time without writing to it; None if it does not tell."""
         return None

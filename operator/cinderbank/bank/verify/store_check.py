@@ -240,7 +240,7 @@ def probe(store: ObjectStore, site: str) -> StoreCapabilities:
 
 
 def _test_consistency(store: ObjectStore, site: str) -> StoreCapabilities:
-    """Test only what `is_sufficient` depends on. The result claims no create-only PUTs."""
+    """Test only what `is_sufficient` depends on. `conditional_put` of the result is always False."""
     key = layout.probe(site, str(uuid.uuid4()))
     body = key.encode()
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from contextvars import copy_context
 from datetime import timedelta
 from itertools import islice
 
@@ -13,8 +16,11 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.format.records import CommitRecord, Tombstone
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, VolumeId
+from cinderbank.stores import mounts
+from cinderbank.stores.filesystem import FilesystemStore
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
 from tests.fakes.far_store import FarStore
 from tests.fakes.many_backups import numbered, seal_one
@@ -127,3 +133,25 @@ def test_commit_records_are_read_in_parallel() -> None:
         cost = store.cost(read)
         assert count < cost.requests < count + 10
         assert cost.round_trips < 20
+
+
+@pytest.mark.parametrize(("file_system", "uses_threads"), [("ext4", False), ("nfs4", True)])
+def test_a_directory_is_read_in_threads_only_through_a_network(
+    tmp_path, monkeypatch, file_system, uses_threads
+) -> None:
+    (tmp_path / "mounts").write_text(f"source / {file_system} rw 0 0\n")
+    monkeypatch.setattr(mounts, "PROC_MOUNTS", str(tmp_path / "mounts"))
+    for key, body in bank_of([1, 2]).objects.items():
+        (tmp_path / "bank" / key).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "bank" / key).write_bytes(body)
+    pools = []
+
+    def new_pool(at_once):
+        pools.append(at_once)
+        return ThreadPoolExecutor(at_once)
+
+    context = copy_context()
+    context.run(EXECUTOR_FACTORY.set, new_pool)
+    with closing(FilesystemStore(str(tmp_path / "bank"))) as store:
+        assert len(context.run(list, listing.list_oldest_first(store))) == 2
+    assert bool(pools) == uses_threads
