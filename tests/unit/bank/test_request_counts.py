@@ -36,7 +36,7 @@ def test_a_bank_that_keeps_every_night(new: dict[str, Cost]) -> None:
         backup=(NIGHTS, 1),
         restore=(NIGHTS, 1),
         deletion=(3 * NIGHTS, NIGHTS / 2),
-        check=(11 * NIGHTS, 1.5 * NIGHTS),
+        check=(8 * NIGHTS, NIGHTS / 3),
         collection=(3 * NIGHTS, NIGHTS / 3),
     )
 

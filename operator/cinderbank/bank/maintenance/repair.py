@@ -112,7 +112,7 @@ class Defect:
 VOID_BYTES = len(VOID_RECORD.dump())
 MAX_PART_BYTES = max_object_bytes(MAX_PART_ENTRIES * ENTRY_BYTES)
 SMALL_OBJECT_BYTES = 256 << 10
-MAX_LARGE_OBJECTS = 8
+MAX_LARGE_OBJECTS = 4
 """Limits the memory: of the objects whose copies are compared at once, only so many are not small."""
 CopySizes = tuple[int | None, int | None]
 """Sizes of the first and the second copy; None for a missing one."""

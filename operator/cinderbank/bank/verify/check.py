@@ -2,7 +2,7 @@
 
 Backups are checked volume by volume: only backups of one volume share chunks, so each shared chunk is checked once, and
 the results are dropped with the volume. Memory: some 300 bytes for each backup of the bank, one bit for each chunk of
-one volume's backups, one index part, the manifests of a few backups, the chunks in flight, and up to 32 MiB each for
+one volume's backups, one index part, the manifests of a few backups, the chunks in flight, and up to 16 MiB each for
 `metadata_cache`, `patched_chunks` and the indexes that are read ahead.
 
 Damage means that the store lost or changed data. When the store cannot be reached, the check fails instead. Missing
@@ -41,7 +41,7 @@ from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, batched, map_parallel, run_parallel
 from cinderbank.bank.store.parallel import ChunkPool, run_in_background
-from cinderbank.bank.store.resources import max_pool_chunks, usable_cores
+from cinderbank.bank.store.resources import max_pool_chunks
 from cinderbank.bank.verify.lock_check import LockCheck
 from cinderbank.bank.verify.metadata_cache import MetadataCache
 from cinderbank.bank.verify.patched_chunks import MAX_BACKUPS_AT_ONCE, PatchedChunks
@@ -150,11 +150,14 @@ MIN_CHUNKS_FOR_LOST_KEY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
 
-NEARBY_PARALLEL_READS = max(4, min(8, usable_cores()))
+FIRST_PARALLEL_READS = 8
+"""The chunks in flight with which the search for the best number starts. A check waits for no disk."""
 READ_AHEAD_BACKUPS = 32
 """Backups that are opened while another is checked, so that the check does not wait for each small object."""
-INDEX_AHEAD_BYTES = 1 << 20
+INDEX_AHEAD_BYTES = 512 << 10
 """The index of a backup that is opened early is read ahead too, up to this size."""
+MAX_METADATA_RESERVE_BYTES = 32 << 20
+"""Taken from the memory for chunks, in a bank whose indexes fill the caches."""
 
 
 class SharedChunks:
@@ -517,8 +520,10 @@ class Checker:
         return reader.keys is not None and self.plan.level is not Level.FULL and not reads_all_headers
 
     def _new_pool(self, reader: BackupReader) -> ChunkPool:
-        workers = self.plan.workers
-        return ChunkPool.of_workers(workers) if workers else reader.flight(NEARBY_PARALLEL_READS)
+        if self.plan.workers:
+            return ChunkPool.of_workers(self.plan.workers)
+        index_bytes = self._backups_total * reader.geometry.chunk_count * reader.geometry.entry_bytes
+        return reader.flight(FIRST_PARALLEL_READS, min(index_bytes, MAX_METADATA_RESERVE_BYTES))
 
     def _read_patched_chunks(
         self, keys: Sequence[layout.CommitKey], newest: Container[layout.CommitKey]

@@ -14,7 +14,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, peek
 from cinderbank.errors import BrokenInvariant, Unavailable
 
-MAX_CACHED_BYTES = 32 << 20
+MAX_CACHED_BYTES = 16 << 20
 """Objects that do not fit any more are downloaded again."""
 _OVERHEAD_BYTES = 300
 """The memory for an object's key and its place in the dictionary."""

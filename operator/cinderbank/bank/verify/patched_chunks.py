@@ -29,7 +29,7 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.facts import BackupId
 
-MAX_FACTS = 4 << 20
+MAX_FACTS = 2 << 20
 """Each takes 8 bytes. A chunk has two for its states, and two for each patch. Later chunks are downloaded twice."""
 MAX_BACKUPS_AT_ONCE = 8
 """For `read`, which holds an index part of each."""

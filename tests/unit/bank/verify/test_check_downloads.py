@@ -7,10 +7,13 @@ from collections import Counter
 
 import pytest
 
+from cinderbank.bank.data.incremental import open_base
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.verify import metadata_cache, patched_chunks
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.errors import DataCorrupt, Unavailable
-from tests.fakes.backups import CHUNK, SITE
+from tests.fakes.backups import CHUNK, SITE, VOLUME
 from tests.fakes.far_store import FarStore
 from tests.fakes.volumes import BACKUPS, database
 
@@ -114,3 +117,33 @@ def test_the_requests_for_encrypted_backups_do_not_wait_for_each_other():
     volume = patched_volume(nights, chunks=2, is_encrypted=True, store=FarStore())
     cost = volume.store.cost(lambda: check(volume, Level.EXISTENCE))
     assert cost.round_trips < 1.5 * nights
+
+
+def test_an_outage_that_only_the_comparison_of_copies_meets_ends_the_check():
+    volume = patched_volume(2)
+
+    def fail(count, verb, key):
+        if verb == "GET" and "/second/backups/" in key:
+            raise Unavailable("the store is away", reason="BankUnavailable")
+
+    volume.store.before_request = fail
+    with pytest.raises(Unavailable):
+        check(volume)
+
+
+def test_a_new_backup_reads_the_headers_of_its_encrypted_bases_in_parallel():
+    nights = 12
+    rng = random.Random(1)
+    volume = database(rng, nights, is_encrypted=True, store=FarStore(), block_bytes=0)
+    for night in range(nights):
+        volume.write(night * CHUNK, rng.randbytes(100))
+        volume.back_up(night)
+    keys, geometry = volume.bank().writing_keys(), Geometry(len(volume.content), CHUNK)
+
+    def lend():
+        base = open_base(volume.store, BaseRef(SITE, BACKUPS[nights - 1], VOLUME), VOLUME, geometry, keys)
+        assert all(base.lent())
+
+    cost = volume.store.cost(lend)
+    assert cost.requests > 2 * nights
+    assert cost.round_trips < nights
