@@ -98,7 +98,9 @@ class Life:
         before = self._job.object_sizes()
         self._changed_bytes = 0
         yield
-        stored_bytes = sum(size for key, size in self._job.object_sizes().items() if key not in before)
+        gained = {key: size for key, size in self._job.object_sizes().items() if key not in before}
+        # A validation of the bank may be under way, whose probe has the size of a chunk.
+        stored_bytes = sum(size for key, size in gained.items() if "/probes/" not in key)
         counts = {names.STORED_BYTES: stored_bytes, names.CHANGED_BYTES: self._changed_bytes, SEED: self._seed}
         self._bench.note(Measurement(names.FULL, self._job.tool, case, used_gib=DATA_MIB / 1024, counts=counts))
 
