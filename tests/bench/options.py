@@ -25,6 +25,7 @@ ONLY = (
     "restic",
     "first",
     "baseline",
+    "more-memory",
     "slow",
     "nearby",
     "layers",

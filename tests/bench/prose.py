@@ -225,7 +225,7 @@ restore run at the same time, because both only wait for the proxy. rclone copie
 
 {limited}
 
-With 64 KiB/s for each connection, both restore 512 MiB in the chart's memory. rclone has 128 transfers, and the bank has
+With 64 KiB/s for each connection, both restore 1 GiB in the chart's memory, at the same time. rclone has 128 transfers, and the bank has
 `concurrentRequests: 256`. Without that setting, a restore needs [some minutes](reference/transports.md#latency-and-parallel-requests)
 to reach this speed.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -51,6 +51,12 @@ class _Setup:
         _give_memory(tool, case)
         return tool
 
+    def rclone(self, store: LocalStore, case: str) -> Rclone:
+        tool = Rclone(store, self.disk, RCLONE_TRANSFERS[case])
+        tool.name = names.RCLONE_SAME_MEMORY
+        self.bench.versions[tool.name] = tool.version
+        return tool
+
     def measure(self, tool: DiskTool, action: str, case: str, words: str, turn: int = 0) -> bool:
         return measure_cold(self.bench, tool, self.disk, Measurement(action, tool.name, case, turn), words)
 
@@ -69,7 +75,14 @@ def run(bench: Bench, _stage: object) -> None:
     """`--only` selects sections, and keeps the earlier results of the others."""
     wants = bench.options.wants
     bench.keep(lambda row: not wants(_section_of(row)))
-    sections = {"own": _own, "baseline": _baseline, "rclone": _rclone, "slow": _slow, "nearby": _nearby}
+    sections: dict[str, Callable[[Bench], None]] = {
+        "own": _own,
+        "baseline": _baseline,
+        "rclone": _rclone,
+        "more-memory": _more_memory,
+        "slow": _slow,
+        "nearby": _nearby,
+    }
     for name, section in sections.items():
         if wants(name):
             section(bench)
@@ -85,7 +98,9 @@ def _section_of(row: Measurement) -> str:
         return "slow"
     by_action = {names.RESTORE_LAYERS: "layers", names.COPY_IN_POD: "pod"}
     by_tool = {names.OWN: "own", names.BASELINE: "baseline", names.RCLONE_SAME_MEMORY: "rclone"}
-    return by_action.get(row.action) or by_tool[row.tool]
+    if row.action in by_action:
+        return by_action[row.action]
+    return "more-memory" if row.case == names.MORE_MEMORY else by_tool[row.tool]
 
 
 @contextmanager
@@ -109,10 +124,9 @@ def _give_memory(tool: Own, case: str) -> None:
     tool.environment = {**tool.environment, **variables}
 
 
-def _own(bench: Bench) -> None:
-    for case in names.MEMORY_FACTORS:
-        with _set_up(bench) as setup:
-            setup.round_trip(setup.job(CURRENT, setup.limited, case), case)
+def _own(bench: Bench, case: str = names.CHART_MEMORY) -> None:
+    with _set_up(bench) as setup:
+        setup.round_trip(setup.job(CURRENT, setup.limited, case), case)
 
 
 def _baseline(bench: Bench) -> None:
@@ -128,28 +142,29 @@ def _baseline(bench: Bench) -> None:
         backup.result()
 
 
-def _rclone(bench: Bench) -> None:
-    for case, transfers in RCLONE_TRANSFERS.items():
-        with _set_up(bench) as setup:
-            tool = Rclone(setup.limited, setup.disk, transfers)
-            tool.name = names.RCLONE_SAME_MEMORY
-            bench.versions[tool.name] = tool.version
-            setup.round_trip(tool, case)
+def _rclone(bench: Bench, case: str = names.CHART_MEMORY) -> None:
+    with _set_up(bench) as setup:
+        setup.round_trip(setup.rclone(setup.limited, case), case)
+
+
+def _more_memory(bench: Bench) -> None:
+    _own(bench, names.MORE_MEMORY)
+    _rclone(bench, names.MORE_MEMORY)
 
 
 def _slow(bench: Bench) -> None:
-    """The disk has one file for each of rclone's transfers, so that none of them is idle."""
-    with _set_up(bench, 512, SLOW_LINE) as setup:
+    """Both restore at once, because each mostly waits. rclone has two files for each transfer, so none is idle."""
+    with _set_up(bench, 1024, SLOW_LINE) as setup, ThreadPoolExecutor(1) as pool:
         own = setup.job(CURRENT, setup.near)
-        rclone = Rclone(setup.near, setup.disk, RCLONE_TRANSFERS[names.CHART_MEMORY])
-        rclone.name = names.RCLONE_SAME_MEMORY
-        bench.versions[rclone.name] = rclone.version
         own.access = replace(own.access, concurrent_requests=SLOW_REQUESTS)
+        rclone = setup.rclone(setup.near, names.CHART_MEMORY)
         for tool in (own, rclone):
             tool.run(tool.backup())
             tool.backed_up()
             tool.connect_to(setup.limited)
-            setup.restore(tool, names.RESTORE, names.SLOW)
+        peer = pool.submit(setup.restore, rclone, names.RESTORE, names.SLOW)
+        setup.restore(own, names.RESTORE, names.SLOW)
+        peer.result()
 
 
 def _nearby(bench: Bench) -> None:

@@ -268,10 +268,8 @@ class BackupReader:
     def _read_chunk(self, entry: Entry, on_previous: OnPrevious | None) -> Buffer:
         full, *packs = self.manifest.objects(entry)
         key, length = full.key, self.geometry.chunk_length(entry.index)
-        for limiter in self.lines:
-            limiter.record_stored_share(full.stored_bytes / self.geometry.chunk_bytes)
         with self._packs.fetching(packs, self._fetch_pack) as fetched:
-            body = self._store.get_in_ranges(key, chunk.max_object_bytes(length), full.stored_bytes)
+            body = self._fetch_full(full, length)
         patches = self._extract_patches(entry, packs, fetched)
         del fetched
         if body is None:
@@ -299,7 +297,7 @@ class BackupReader:
         """Yield a decoder, the `length` bytes of a full object, and the patches of these packs. The caller must compare
         their hashes. Thread-safe. Raises what `redundancy.DAMAGE_ERRORS` lists."""
         with self._packs.fetching(packs, self._fetch_pack) as fetched:
-            body = self._store.get(full.key, chunk.max_object_bytes(length))
+            body = self._fetch_full(full, length)
         if body is None or any(isinstance(each.exception(), Permanent) for each in fetched):
             raise DataCorrupt(f"{full.key} or one of its patches cannot be read")
         patches = {pack: each.result() for pack, each in zip(packs, fetched, strict=True)}
@@ -336,6 +334,11 @@ class BackupReader:
                     raise DataCorrupt(f"{pack.key} does not have the patch that the index names")
             patches.append(patch)
         return patches
+
+    def _fetch_full(self, full: StoredObject, length: int) -> bytes | bytearray | None:
+        for limiter in self.lines:
+            limiter.record_stored_share(full.stored_bytes / self.geometry.chunk_bytes)
+        return self._store.get_in_ranges(full.key, chunk.max_object_bytes(length), full.stored_bytes)
 
     def _fetch_pack(self, pack: StoredObject) -> Pack:
         body = self._store.get_in_ranges(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes), pack.stored_bytes)
