@@ -101,12 +101,20 @@ def test_a_backup_without_its_manifest_is_salvaged():
     assert traces.found == ("a seal", "stamps", "an index", "chunks")
 
 
-def test_a_copy_has_no_stamps():
+def test_the_stamps_of_a_copy_hide_nothing_from_a_backup_and_are_deleted_with_it():
     volume = backed_up_twice()
     pair = Pair(volume.store, target_keks=[KEK])
     for number, content in volume.contents.items():
-        assert pair.copy(len(content), BACKUPS[number]).stamps is None
+        pair.copy(len(content), BACKUPS[number])
         assert pair.read(BACKUPS[number]) == content
+    assert len(stamp_keys(pair.target)) == 2
+    volume.store = pair.target
+    volume.options["keks"] = [KEK]
+    volume.back_up(2)
+    assert {0, 1, 2, 4} <= set(volume.reads)
+    assert volume.read(2) == volume.content
+    for number in range(3):
+        volume.bank().delete(SITE, BACKUPS[number])
     assert stamp_keys(pair.target) == []
 
 
