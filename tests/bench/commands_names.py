@@ -77,7 +77,8 @@ HISTORY_ACTIONS = {
 }
 """The actions with a disk and with many backups, by their part in the name of a figure."""
 
-DAYS_OF = {SMALL_DISK: (FIRST, SCATTERED), LARGE_DISK: tuple(DAYS.values())}
+DAYS_OF = {SMALL_DISK: (FIRST, UNCHANGED, SCATTERED), LARGE_DISK: tuple(DAYS.values())}
+"""A disk needs three backups, so that `prune` has one to delete after `delete`."""
 _RELEASE_ACTIONS = {
     FEW_BACKUPS: (check_of("existence"), import_of(UNCHANGED), DELETE, GC),
     MANY_BACKUPS: (LIST, STATS, PRUNE),
