@@ -548,11 +548,17 @@ class Checker:
 
     def _open_comparable(self, keys: Sequence[layout.CommitKey]) -> Iterable[list[BackupReader]]:
         """Open these backups, in groups with the same hash key and chunk size."""
-        groups: defaultdict[object, list[BackupReader]] = defaultdict(list)
-        for key in keys:
+
+        def open_if_readable(key: layout.CommitKey) -> BackupReader | None:
             with suppress(SourceGone, *redundancy.DAMAGE_ERRORS):  # the check of that backup reports it
                 reader = self._open(key)
-                groups[reader.manifest.hash_key, reader.geometry.chunk_bytes].append(reader)
+                reader.read_ahead(INDEX_AHEAD_BYTES)
+                return reader
+            return None
+
+        groups: defaultdict[object, list[BackupReader]] = defaultdict(list)
+        for reader in filter(None, map_parallel(open_if_readable, keys)):
+            groups[reader.manifest.hash_key, reader.geometry.chunk_bytes].append(reader)
         return groups.values()
 
     def _select_backups(self) -> list[layout.CommitKey]:

@@ -27,6 +27,7 @@ from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
+from cinderbank.process import keep_freed_memory
 from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 100
@@ -111,6 +112,7 @@ def check(arguments: CheckOptions) -> int:
       cinderbank bank check --level sample=5%
       cinderbank bank check 01JD8X4V7Q2M5N9R3T6W0YZABC --level full
     """
+    keep_freed_memory()
     level, percent = arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
     rows: list[dict[str, Any]] = []

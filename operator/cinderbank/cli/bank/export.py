@@ -38,6 +38,7 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.process import keep_freed_memory
 from cinderbank.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 1000
@@ -95,6 +96,7 @@ def export(arguments: ExportOptions) -> int:
       cinderbank bank export db - | zstd > db.raw.zst
       cinderbank bank export 01JD8X4V7Q2M5N9R3T6W0YZABC db.raw --salvage
     """
+    keep_freed_memory()
     with open_store(arguments.bank) as (file, store):
         destination = _make_destination(arguments.file, arguments.overwrite, file.local_paths())
         bank = open_bank_in(file, store, writes=True, creates=False, at=arguments.bucket_time)
