@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5a944825f56b9b5a
+    cinderbank.io/schema-hash: 635eebffabf888c6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -373,6 +373,13 @@ spec:
                       patches are enabled if the bank was created with them, as all new banks are. Before
                       you enable them in an older bank, upgrade every site that uses it, because versions
                       before 0.3.0 cannot read such backups.
+                    type: boolean
+                  families:
+                    description: 'If true, the first backup of a restored, moved or cloned volume reuses
+                      the chunks of a related volume. If unset, families are enabled if the bank was created
+                      with them, as all new banks are. Before you enable them in an older bank, upgrade
+                      every site that uses it: the garbage collection of versions before 0.7.0 stops in
+                      such a bank.'
                     type: boolean
                   readBackDays:
                     description: Number of days in which the backups of a volume read back all the chunks

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2824c3dff73ff1d7
+    cinderbank.io/schema-hash: a4d87ff21b26dd3b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1566,9 +1566,9 @@ spec:
                 maxLength: 128
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
-                description: ID of the earlier backup of this volume that this incremental backup was
-                  deduplicated against; see progress.bytesReused. That backup can be deleted at any time
-                  without affecting this one.
+                description: ID of the earlier backup, of this volume or a related one, that this incremental
+                  backup was deduplicated against; see progress.bytesReused. That backup can be deleted
+                  at any time without affecting this one.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:

@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e53dcaa3a2e17ba6
+    cinderbank.io/schema-hash: 16887a380e105708
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -769,6 +769,12 @@ spec:
                   patches are enabled if the bank was created with them, as all new banks are. Before
                   you enable them in an older bank, upgrade every site that uses it, because versions
                   before 0.3.0 cannot read such backups.
+                type: boolean
+              families:
+                description: 'If true, the first backup of a restored, moved or cloned volume reuses the
+                  chunks of a related volume. If unset, families are enabled if the bank was created with
+                  them, as all new banks are. Before you enable them in an older bank, upgrade every site
+                  that uses it: the garbage collection of versions before 0.7.0 stops in such a bank.'
                 type: boolean
               readBackDays:
                 description: Number of days in which the backups of a volume read back all the chunks
@@ -2155,7 +2161,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5a944825f56b9b5a
+    cinderbank.io/schema-hash: 635eebffabf888c6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2520,6 +2526,13 @@ spec:
                       patches are enabled if the bank was created with them, as all new banks are. Before
                       you enable them in an older bank, upgrade every site that uses it, because versions
                       before 0.3.0 cannot read such backups.
+                    type: boolean
+                  families:
+                    description: 'If true, the first backup of a restored, moved or cloned volume reuses
+                      the chunks of a related volume. If unset, families are enabled if the bank was created
+                      with them, as all new banks are. Before you enable them in an older bank, upgrade
+                      every site that uses it: the garbage collection of versions before 0.7.0 stops in
+                      such a bank.'
                     type: boolean
                   readBackDays:
                     description: Number of days in which the backups of a volume read back all the chunks
@@ -5696,7 +5709,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2824c3dff73ff1d7
+    cinderbank.io/schema-hash: a4d87ff21b26dd3b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7254,9 +7267,9 @@ spec:
                 maxLength: 128
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
-                description: ID of the earlier backup of this volume that this incremental backup was
-                  deduplicated against; see progress.bytesReused. That backup can be deleted at any time
-                  without affecting this one.
+                description: ID of the earlier backup, of this volume or a related one, that this incremental
+                  backup was deduplicated against; see progress.bytesReused. That backup can be deleted
+                  at any time without affecting this one.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:

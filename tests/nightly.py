@@ -41,6 +41,10 @@ WITHOUT_RIG = {
         str(SCHEDULES),
         "--stale-schedules",
         str(SCHEDULES // 5),
+        "--family-schedules",
+        str(SCHEDULES),
+        "--stale-family-schedules",
+        str(SCHEDULES // 20),
         "--mutants",
         str(MUTANT_SCHEDULES),
     ],
@@ -50,6 +54,7 @@ WITHOUT_RIG = {
     "sweeps": ["-m", "tests.suites", "sweeps"],
     "releases": pytest(
         "tests/unit/bank/test_earlier_releases.py",
+        "tests/unit/bank/maintenance/test_families.py",
         "tests/unit/policy/test_run_decisions.py",
         "tests/unit/policy/test_kept_backups.py",
         "tests/unit/cli/backends/test_server_ports.py",

@@ -155,6 +155,8 @@ class ServerFacts:
     metadata: Mapping[str, str] = field(default_factory=dict)
     has_image: bool = field(default=False, compare=False)
     """Nova also shows an image for some servers that boot from a volume; see `Nova.has_root_disk`."""
+    image_id: str = field(default="", compare=False)
+    """The image from which it was built, if Nova shows one."""
     task_state: str | None = field(default="", compare=False)
     """Empty if the server is idle, and None if the cloud hides it."""
     disk_gib: int = field(default=0, compare=False)

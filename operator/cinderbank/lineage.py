@@ -19,6 +19,8 @@ RESTORED_FROM = "cinderbank.io/restored-from"
 """Volume metadata: the id of the volume whose backup was restored."""
 ORIGIN = "cinderbank.io/origin"
 """Volume metadata: the id of the first volume of the lineage."""
+RESTORED_FROM_BACKUP = "cinderbank.io/restored-from-backup"
+"""Volume metadata: the id of the backup that was restored. It is only a hint for the volume's first backup."""
 RESTORED_AT = "cinderbank.io/restored-at"
 """Volume metadata: when the volume was created, as in 2026-01-31T02:00:00Z."""
 CREATED_EMPTY = "cinderbank.io/created-empty"
@@ -98,6 +100,9 @@ SERVER_ID_TAG = "cinderbank.io/server-id"
 SERVER_NAME_TAG = "cinderbank.io/server-name"
 SERVER_DEVICE_TAG = "cinderbank.io/server-device"
 SERVER_BOOT_TAG = "cinderbank.io/server-boot"
+
+ROOT_IMAGE_TAG = "cinderbank.io/root-image"
+"""Only on the backup of a root disk: the id of the Glance image from which its server was built."""
 
 # The CSI driver writes this metadata when it creates a volume, and never updates it.
 CSI_PVC_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
@@ -297,6 +302,46 @@ def restored_volume_metadata(volume_id: str, volume_metadata: Mapping[str, str],
         ORIGIN: origin_volume_id(volume_id, volume_metadata),
         RESTORED_AT: f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
     }
+
+
+@dataclass(frozen=True, slots=True)
+class Kinship:
+    """What suggests that a volume has much the same data as another. Unknown fields are empty; none is validated."""
+
+    owner: tuple[str, ...]
+    """Who makes its backups. Those of different owners never share chunks."""
+    volume_id: str = ""
+    backup_id: str = ""
+    """The backup from which its data came."""
+    restored_from: str = ""
+    cloned_from: str = ""
+    origin: str = ""
+    pvc: tuple[str, str] | None = None
+    image_id: str = ""
+
+    @classmethod
+    def of(
+        cls,
+        volume_id: str,
+        tags: Mapping[str, str],
+        volume_metadata: Mapping[str, str],
+        image_metadata: Mapping[str, str],
+    ) -> Kinship:
+        """Return what a backup with these properties tells. It does not record the source of a clone."""
+        return cls(
+            owner=(*creator_from_tags(tags), tags.get(IMPORTER_TAG, "")),
+            volume_id=volume_id,
+            backup_id=volume_metadata.get(RESTORED_FROM_BACKUP, ""),
+            restored_from=volume_metadata.get(RESTORED_FROM, ""),
+            origin=volume_metadata.get(ORIGIN, ""),
+            pvc=source_pvc(tags, volume_metadata),
+            image_id=tags.get(ROOT_IMAGE_TAG) or image_metadata.get("image_id", ""),
+        )
+
+    def has_same_lineage(self, other: Kinship) -> bool:
+        """Return True if both volumes descend from the same one through restores, or have belonged to the same PVC."""
+        has_same_origin = (self.origin or self.volume_id) == (other.origin or other.volume_id)
+        return has_same_origin or (self.pvc is not None and self.pvc == other.pvc)
 
 
 def root_disk_id(server_id: str) -> str:

@@ -11,6 +11,7 @@ from cinderbank.errors import Conflict, OutcomeUnknown, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, Simulation, Site, again_after, crash_points, run
+from tests.fakes.cloud import Snapshot
 from tests.fakes.faults import Crash
 from tests.sweeps import sample_and_all, sampled
 
@@ -253,3 +254,16 @@ def test_terminal_states_never_change() -> None:
     blocked = simulation.blocked(Unavailable("the bank is gone"))
     assert blocked.requeue_after_seconds is None
     assert (simulation.stored.record.memory, simulation.stored.report) == (memory, report)
+
+
+@pytest.mark.parametrize(
+    ("origin", "expected"),
+    [({"source_volume_id": "parent"}, "parent"), ({"snapshot_id": "old"}, "parent"), ({"snapshot_id": "gone"}, "")],
+)
+def test_the_bank_can_ask_which_volume_the_source_was_cloned_from(origin, expected) -> None:
+    simulation = BackupSimulation()
+    run(simulation)
+    now = simulation.clock.now()
+    simulation.cloud.snapshots["old"] = Snapshot("old", "old", "available", "parent", 1, "data", now, now, {})
+    simulation.cloud.add_volume("source", **origin)
+    assert simulation.bank.sessions[BACKUP].find_kinship().cloned_from == expected

@@ -89,6 +89,7 @@ def test_a_claim_is_made_and_bound() -> None:
         "csi.storage.k8s.io/pv/name": PERSISTENT_VOLUME,
         RESTORE_TAG: "uid-1",
         "cinderbank.io/restored-from": OLD.id,
+        "cinderbank.io/restored-from-backup": BACKUP_ID,
         "cinderbank.io/origin": OLD.id,
         "cinderbank.io/restored-at": f"{volume.created_at:%Y-%m-%dT%H:%M:%SZ}",
     }

@@ -14,7 +14,7 @@ from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, run
 from tests.fakes.devices import FakeDevices
 
-MARKS = {*lineage.RESTORE_METADATA_KEYS, lineage.RESTORED_BACKUP_ID, lineage.UNWRITTEN_AT}
+MARKS = {*lineage.RESTORE_METADATA_KEYS, lineage.RESTORED_FROM_BACKUP, lineage.RESTORED_BACKUP_ID, lineage.UNWRITTEN_AT}
 
 
 @pytest.fixture(params=["Glance", "Device"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -18,6 +19,7 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
+from cinderbank.lineage import Kinship
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import KeyManagerSecret
 from tests.fakes.clock import START
@@ -44,6 +46,7 @@ class Session:
     tags: dict[str, str] = field(default_factory=dict)
     key: KeyManagerSecret | None = None
     start: bytes = EXT4_START
+    find_kinship: Callable[[], Kinship] | None = None
 
 
 def sha512_of(content: str) -> str:
@@ -110,9 +113,9 @@ class FakeBank:
             raise SourceGone(f"{backup_id} contains no volume key", reason="EncryptionKeyNotFound")
         return session.key
 
-    def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
+    def open_session(self, site, backup_id, volume_id, *, incremental=True, find_kinship=None) -> None:
         with self.faults.effect("open_session"):
-            self.sessions.setdefault(backup_id, Session(volume_id))
+            self.sessions.setdefault(backup_id, Session(volume_id, find_kinship=find_kinship))
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         with self.faults.effect("seal"):

@@ -48,6 +48,9 @@ def step(store, keys, verb, backup_id):
         return check(bank)
     if verb == "delete":
         return str(bank.delete(SITE, backup_id))
+    if verb == "repair":
+        repair = sys.modules[Checker.__module__].Repair  # since version 0.2.0, in a module that has moved
+        return [str(each) for each in repair(store, bank.keys, store.now, mends=True).run()]
     store.now += timedelta(days=31)
     refusal = collect(store, SITE, bank.keys, CollectRules(max_delete_percent=100)).refusal
     return "collected" if refusal is None else f"{refusal.reason}: {refusal.message}"

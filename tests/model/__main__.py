@@ -9,7 +9,7 @@ from collections import Counter
 
 from tests.model.place import Violation
 from tests.model.protocol import MUTANTS, PROTOCOL, Protocol
-from tests.model.schedule import Schedule, StaleSchedule
+from tests.model.schedule import FamilySchedule, Schedule, StaleFamilySchedule, StaleSchedule
 
 
 def explore(
@@ -35,17 +35,25 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
     parser.add_argument("--schedules", type=int, default=2000, help="of the protocol itself")
     parser.add_argument("--stale-schedules", type=int, default=2000, help="with stale listings")
+    parser.add_argument("--family-schedules", type=int, default=2000, help="with families and batches")
+    parser.add_argument("--stale-family-schedules", type=int, default=2000, help="with these and stale listings")
     parser.add_argument("--mutants", type=int, default=0, help="schedules of each mutant")
     parser.add_argument("--first-seed", type=int, default=0)
     arguments = parser.parse_args()
     lost = []
-    for kind, count in ((Schedule, arguments.schedules), (StaleSchedule, arguments.stale_schedules)):
-        started = time.monotonic()
+    counts = {
+        Schedule: arguments.schedules,
+        StaleSchedule: arguments.stale_schedules,
+        FamilySchedule: arguments.family_schedules,
+        StaleFamilySchedule: arguments.stale_family_schedules,
+    }
+    for kind, count in counts.items():
+        started = time.process_time()
         completed, found = explore(PROTOCOL, arguments.first_seed, count, kind=kind)
         lost += found
         print(
             f"{kind.__name__}: {count} schedules, {completed.total()} completed backups"
-            f" {dict(completed)}, {len(found)} violations, {time.monotonic() - started:.0f} s",
+            f" {dict(completed)}, {len(found)} violations, {time.process_time() - started:.0f} CPU s",
             flush=True,
         )
     for mutant in MUTANTS if arguments.mutants else ():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
-from tests.model import rolls
+from tests.model import families, rolls
 from tests.model.place import Place, Violation
 from tests.model.store import Intent, Key, Manifest, Request, Seal, is_ok, manifest_key, volume_of
 
@@ -26,6 +26,10 @@ def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1)
         if isinstance(seal, Seal):
             yield from _seal(place, session, seal.manifest)
         return
+    own, checks_links = volume_of(session), place.protocol.bases_are_linked
+    for base in bases:
+        if checks_links and volume_of(base) != own:
+            yield from families.link(place, own, volume_of(base))
     yield Request("PUT", "intent", session)
     store.create(Key("intent", session), Intent(store.chance.getrandbits(30), bases))
     yield Request("GET", "intent", session)
@@ -35,6 +39,8 @@ def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1)
     borrowed: list[Chain] = []
     hints: set[Key] = set()
     for base in intent.bases:
+        if checks_links and volume_of(base) != own and not (yield from families.is_linked(place, own, volume_of(base))):
+            continue
         borrowed += yield from _lent(place, base, hints)
     if (yield from _store(place, session, attempt, intent.pin, borrowed, hints)):
         manifest = yield from _to_be_sealed(place, session)

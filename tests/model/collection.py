@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from dataclasses import dataclass, field
 
-from tests.model import rolls
+from tests.model import families, rolls
 from tests.model.actors import Actor
 from tests.model.deletion import delete
 from tests.model.place import Place
@@ -29,9 +29,10 @@ MONTH_DAYS = 30
 
 @dataclass
 class Found:
-    """What is known of a volume. Rolls are read first, then manifests and tombs are listed, then intents."""
+    """What is known of a family. Links and rolls are read first, then manifests and tombs are listed, then intents."""
 
     rolls: dict[Key, Roll]
+    family: set[int] = field(default_factory=set)
     stored: set[int] = field(default_factory=set)
     tombs: dict[int, Tomb] = field(default_factory=dict)
     tomb_days: dict[int, int] = field(default_factory=dict)
@@ -39,6 +40,10 @@ class Found:
     live: dict[int, frozenset[Key]] = field(default_factory=dict)
     """What those need that say it."""
     has_undeleted: bool = False
+    closed: dict[int, Intent] = field(default_factory=dict)
+
+    def is_ours(self, session: int) -> bool:
+        return volume_of(session) in self.family
 
     @property
     def pinned(self) -> set[int]:
@@ -65,7 +70,7 @@ class Collection:
         self._began = self.store.day
         yield from self._break()
         known: list[Found] = []
-        for volume in range(VOLUMES):
+        for volume in range(VOLUMES + 1 if self.place.has_families else VOLUMES):
             known.append((yield from self.free(volume)))
         for found in known:
             yield from self._remove_tombs(found)
@@ -106,14 +111,34 @@ class Collection:
 
     # What is needed.
 
+    def _list_stored(self, volume: int) -> Generator[Request, None, Found]:
+        store = self.store
+        family = yield from families.family_of(self.place, volume)
+        found = Found((yield from rolls.read_at(self.place, family)), family)
+        yield Request("LIST", "chunk")
+        found.stored = {key.session for key in store.listing("chunk") if found.is_ours(key.session)}
+        for member in sorted(family):
+            found.stored |= {key.session for key in (yield from store.listed(f"manifest/{member}", self._rows))}
+        return found
+
+    def _notes_tomb(self, key: Key, found: Found) -> bool:
+        """The comparison needs those of the whole site."""
+        return self.place.has_families or found.is_ours(key.session)
+
+    def _compared(self, found: Found, over: set[int], deleted: set[int]) -> Generator[Request, None, set[Key]]:
+        """F5: returns the chunks to keep. Empties `over` if they cannot be found."""
+        if not (over and self.place.has_families and self.rules.sweep_is_compared_with_the_site):
+            return found.names
+        named = yield from families.named_at_site(self.place, found.intents | found.closed, deleted, self._rows)
+        if named is None:
+            over.clear()
+        return found.names | (named or set())
+
     def look(self, volume: int) -> Generator[Request, None, Found]:
         store, rules = self.store, self.rules
-        found = Found((yield from rolls.read_all(self.place, volume)))
-        yield Request("LIST", "chunk")
-        found.stored = {k.session for k in store.listing("chunk") if volume_of(k.session) == volume}
-        found.stored |= {key.session for key in (yield from store.listed(f"manifest/{volume}", self._rows))}
+        found = yield from self._list_stored(volume)
         for key in (yield from store.listed("tomb", self._rows)):
-            if key in store.objects and volume_of(key.session) == volume:
+            if key in store.objects and self._notes_tomb(key, found):
                 found.tombs[key.session] = store.objects[key]
                 found.tomb_days[key.session] = store.age_days(key)
         for key in (yield from store.listed("intent", self._rows)):
@@ -130,7 +155,7 @@ class Collection:
                     found.rolls = {key: Roll(roll.live | {session}, roll.over) for key, roll in found.rolls.items()}
         named = {member for roll in found.rolls.values() for member in roll.live}
         over = {each for roll in found.rolls.values() for each in roll.over - roll.live} | found.tombs.keys()
-        pinned = {b for b in found.pinned if volume_of(b) == volume}
+        pinned = {b for b in found.pinned if found.is_ours(b)}
         if not rules.pins_keep_deleted_backups:
             pinned = set()
         others = found.stored if rules.other_manifests_are_live else set()
@@ -176,8 +201,8 @@ class Collection:
                 over |= roll.over - roll.live
         called = {each for roll in found.rolls.values() for each in roll.over - roll.live}
         waiting = found.stored & (called | found.tombs.keys())
+        names = yield from self._compared(found, over, set(found.tombs))
         over |= {each for each in waiting if found.tombs.get(each) is Tomb.NEVER_LENT}
-        names = found.names
         for session in sorted(over):
             yield from self._sweep(session, names)
             if session not in found.pinned:
@@ -255,7 +280,7 @@ class Collection:
         """Those of sessions of which this run has found nothing else."""
         waited_for = {member for roll in found.rolls.values() for member in roll.live}
         for session, days in found.tomb_days.items():
-            if days < MONTH_DAYS or session in found.stored | found.intents.keys():
+            if days < MONTH_DAYS or not found.is_ours(session) or session in found.stored | found.intents.keys():
                 continue
             if session in waited_for and self.rules.tombs_stay_while_rolls_name_them:
                 continue

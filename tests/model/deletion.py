@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator
+from functools import partial
 
 from tests.model import rolls
 from tests.model.actors import Actor, close_intent
@@ -12,8 +13,35 @@ from tests.model.store import Key, Request, Tomb, is_ok, volume_of
 
 def delete(place: Place, session: int, rows: int = 3) -> Actor:
     """A user's wish. Its caller repeats it until it ends."""
-    store, rules = place.store, place.protocol
-    volume = volume_of(session)
+    return delete_all(place, [session], rows)
+
+
+def delete_all(place: Place, sessions: list[int], rows: int = 3) -> Actor:
+    """Each step ends for all sessions before the next begins. Only a place with families gets more than one."""
+    first = sessions if place.protocol.batch_puts_all_tombs_first else sessions[:1]
+    late = sessions[len(first) :]
+    unrolled = []
+    for session in first:
+        if (yield from _put_tomb(place, session)):
+            unrolled.append(session)
+    yield from _end(place, unrolled)
+    unrolled += late
+    if not unrolled:
+        return
+    note = partial(_note_families, place, set(unrolled)) if place.has_families else partial(_note, place, *unrolled)
+    while not (yield from note(rows)):
+        pass
+    for session in late:
+        yield from _put_tomb(place, session)
+    yield from _end(place, late)
+    for session in unrolled:
+        yield Request("PUT", "tomb", session)
+        place.store.put(Key("tomb", session), Tomb.ROLLED)
+
+
+def _put_tomb(place: Place, session: int) -> Generator[Request, None, bool]:
+    """False if the session has a tomb and a roll already."""
+    store, volume = place.store, volume_of(session)
     yield Request("GET", "tomb", session)
     if store.get("tomb", session) in (None, Tomb.NEVER_LENT):
         yield Request("PUT", "tomb", session)
@@ -22,20 +50,40 @@ def delete(place: Place, session: int, rows: int = 3) -> Actor:
     elif store.get("tomb", session) is Tomb.ROLLED:
         known = yield from rolls.read_all(place, volume)
         if any(session in roll.over - roll.live for roll in known.values()):
-            return
-    yield Request("GET", "seal", session)
-    if rules.deleted_backup_loses_its_seal and is_ok(store.get("seal", session)):
-        yield Request("DELETE", "seal", session)
-        store.delete(Key("seal", session))
-    if place.closes_intents:
-        yield from close_intent(place, session)
-    else:
-        yield Request("DELETE", "intent", session)
-        store.delete(Key("intent", session))
-    while not (yield from _note(place, session, rows)):
-        pass
-    yield Request("PUT", "tomb", session)
-    store.put(Key("tomb", session), Tomb.ROLLED)
+            return False
+    return True
+
+
+def _end(place: Place, sessions: list[int]) -> Actor:
+    store = place.store
+    for session in sessions:
+        yield Request("GET", "seal", session)
+        if place.protocol.deleted_backup_loses_its_seal and is_ok(store.get("seal", session)):
+            yield Request("DELETE", "seal", session)
+            store.delete(Key("seal", session))
+    for session in sessions:
+        if place.closes_intents:
+            yield from close_intent(place, session)
+        else:
+            yield Request("DELETE", "intent", session)
+            store.delete(Key("intent", session))
+
+
+def _note_families(place: Place, sessions: set[int], rows: int) -> Generator[Request, None, bool]:
+    """As `_note`, with one roll for each family."""
+    store = place.store
+    found = yield from rolls.make_for_families(place, sessions, rows)
+    if found is None:
+        return False
+    made, volumes, tombs = found
+    for name, roll, _ in made:
+        yield Request("PUT", "roll", name.session)
+        store.put(name, roll)
+    replaced = {key for _, _, older in made for key in older} - {name for name, _, _ in made}
+    for key in sorted(replaced):
+        yield Request("DELETE", "roll", key.session)
+        store.answered(lambda key=key: store.delete(key))
+    return not (yield from rolls.list_tombs(place, volumes, rows)) - tombs
 
 
 def _note(place: Place, session: int, rows: int) -> Generator[Request, None, bool]:
@@ -54,7 +102,7 @@ def _note(place: Place, session: int, rows: int) -> Generator[Request, None, boo
             store.answered(lambda key=key: store.delete(key))  # type: ignore[misc]
     if not rules.tombs_are_listed_after_the_roll:
         return True
-    return not (yield from rolls.list_tombs(place, volume, rows)) - tombs
+    return not (yield from rolls.list_tombs(place, {volume}, rows)) - tombs
 
 
 def discard(place: Place, session: int, rows: int = 3) -> Actor:

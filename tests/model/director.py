@@ -8,7 +8,7 @@ from collections.abc import Callable
 from tests.model.actors import Actor, reader, writer
 from tests.model.collection import Collection
 from tests.model.copying import repairer
-from tests.model.deletion import delete, discard
+from tests.model.deletion import delete, delete_all, discard
 from tests.model.place import Place
 from tests.model.protocol import Protocol
 from tests.model.settling import collection_at
@@ -43,8 +43,8 @@ class Player:
 class Stage:
     """A store without surprises, and actors on it; every step is checked (Violation)."""
 
-    def __init__(self, protocol: Protocol, kind: type[Store] = Store) -> None:
-        self.place = Place(kind(random.Random(0), loses_answers=False), protocol)
+    def __init__(self, protocol: Protocol, kind: type[Store] = Store, *, has_families=False, seed=0) -> None:
+        self.place = Place(kind(random.Random(seed), loses_answers=False), protocol, has_families=has_families)
 
     def play(self, actor: Actor) -> Player:
         return Player(actor, self.place.check)
@@ -70,6 +70,13 @@ class Stage:
     def deletion(self, session: int) -> Player:
         return self.play(delete(self.place, session, rows=1))
 
+    def batch(self, *sessions: int) -> Player:
+        return self.play(delete_all(self.place, list(sessions), rows=1))
+
+    def lose_links(self) -> None:
+        for key in [key for key in self.place.store.objects if key.kind.startswith("link")]:
+            self.place.store.delete(key)
+
     def back_up(self, session: int, *bases: int) -> None:
         self.writer(session, *bases).finish()
 
@@ -86,11 +93,11 @@ class Stage:
         self.collection(breaks_percent).finish()
 
     def half_copy(self, *sessions: int) -> Stage:
-        """Another place, to which only the objects of these sessions have been copied, and the rolls."""
-        copy = Stage(self.place.protocol)
+        """Another place, to which only the objects of these sessions have been copied, with rolls and links."""
+        copy = Stage(self.place.protocol, has_families=self.place.has_families)
         copy.place.original = self.place
         for key, value in self.place.store.objects.items():
-            if key.session in sessions or key.kind.startswith("roll"):
+            if key.session in sessions or key.kind.startswith(("roll", "link")):
                 copy.place.store.put(key, value)
         return copy
 

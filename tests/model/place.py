@@ -40,6 +40,7 @@ class Place:
     """While a copy is under way: the place that has everything."""
     freed: set[Key] = field(default_factory=set)
     """Chunks that somebody deleted here."""
+    has_families: bool = False
     has_patches: bool = False
     patching: random.Random = field(default_factory=lambda: random.Random(1))
     """Decides about patches, so that a schedule without them draws the same numbers from the store's chance."""

@@ -109,6 +109,25 @@ class Protocol:
     """S5."""
     repair_reads_the_tombs_of_bases: bool = True
     """S6."""
+    # Batches and families.
+    batch_puts_all_tombs_first: bool = True
+    """D1 ends for every backup of a batch before D2 begins."""
+    bases_are_linked: bool = True
+    """F2 and F3: a base of another volume is linked before the intent, and lends nothing without its link."""
+    rolls_cover_the_family: bool = True
+    """F4."""
+    links_are_read_after_the_tombs: bool = True
+    """F4."""
+    sweep_is_compared_with_the_site: bool = True
+    """F5."""
+    comparison_reads_pinned_bases: bool = True
+    """F5: also deleted ones."""
+    comparison_lists_tombs_again: bool = True
+    """F5: it is repeated if a backup was deleted before its manifest was read."""
+    comparison_reads_recent_deletions: bool = True
+    """F5, where listings can be stale."""
+    comparison_follows_intents: bool = True
+    """F5, where listings can be stale: it reads the manifest of each session with an intent."""
 
     def without(self, *rules: str) -> Protocol:
         return replace(self, **dict.fromkeys(rules, False))

@@ -4,18 +4,58 @@ from __future__ import annotations
 
 from collections.abc import Generator, Set
 
+from tests.model.families import family_of
 from tests.model.place import Place
 from tests.model.store import Key, Request, Roll, volume_of
 
 
 def read_all(place: Place, volume: int) -> Generator[Request, None, dict[Key, Roll]]:
+    """Those of the volume's family."""
+    return (yield from read_at(place, (yield from family_of(place, volume))))
+
+
+def read_at(place: Place, volumes: Set[int]) -> Generator[Request, None, dict[Key, Roll]]:
     found = {}
-    yield Request("LIST", "roll")
-    for key in place.store.listing(f"roll/{volume}"):
-        yield Request("GET", "roll", key.session)
-        if key in place.store.objects:
-            found[key] = place.store.objects[key]
+    for volume in sorted(volumes):
+        yield Request("LIST", "roll")
+        for key in place.store.listing(f"roll/{volume}"):
+            yield Request("GET", "roll", key.session)
+            if key in place.store.objects:
+                found[key] = place.store.objects[key]
     return found
+
+
+def make_for_families(place: Place, deleted: Set[int], rows: int):
+    """D2 as F4 has it, with shared listings. Returns name, roll and older rolls for each family, all their volumes, and
+    the tombs that they know. None: begin again."""
+    rules, store = place.protocol, place.store
+    families = []
+
+    def read_families():
+        for volume in sorted(set(map(volume_of, deleted))):
+            if not any(volume in family for family, _ in families):
+                family = (yield from family_of(place, volume)) if rules.rolls_cover_the_family else {volume}
+                families.append((family, (yield from read_at(place, family))))
+
+    if not rules.links_are_read_after_the_tombs:
+        yield from read_families()
+    tombs = {key.session for key in (yield from store.listed("tomb", rows))} | deleted
+    yield from read_families()
+    volumes = set().union(*(family for family, _ in families))
+    sessions = yield from _writers(place, volumes, rows)
+    for volume in sorted(volumes):
+        sessions |= {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
+    if (yield from list_tombs(place, volumes, rows)) - tombs:
+        return None
+    made = []
+    for family, older in families:
+        own = {each for each in deleted if volume_of(each) in family}
+        known = {each for each in sessions if volume_of(each) in family}
+        over = own.union(known & tombs, *(roll.over for roll in older.values()))
+        live = known.union(*(roll.live for roll in older.values())) - tombs
+        name = Key(f"roll/{volume_of(min(own))}", min(own))
+        made.append((name, Roll(frozenset(live), frozenset(over)), list(older)))
+    return made, volumes, tombs
 
 
 def make(
@@ -26,14 +66,14 @@ def make(
     older = yield from read_all(place, volume)
     tombs = set(deleted)
     if rules.tombs_are_listed_first:
-        tombs |= yield from list_tombs(place, volume, rows)
+        tombs |= yield from list_tombs(place, {volume}, rows)
     if rules.intents_are_read_before_manifests:
-        known = yield from _writers(place, volume, rows)
+        known = yield from _writers(place, {volume}, rows)
         known |= {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
     else:
         known = {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
-        known |= yield from _writers(place, volume, rows)
-    again = yield from list_tombs(place, volume, rows)
+        known |= yield from _writers(place, {volume}, rows)
+    again = yield from list_tombs(place, {volume}, rows)
     if not rules.tombs_are_listed_first:
         tombs |= again
     elif rules.tombs_are_listed_again and again - tombs:
@@ -46,17 +86,17 @@ def make(
     return Roll(frozenset(known - tombs), frozenset(over)), list(older), tombs
 
 
-def list_tombs(place: Place, volume: int, rows: int) -> Generator[Request, None, set[int]]:
+def list_tombs(place: Place, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
     keys = yield from place.store.listed("tomb", rows)
-    return {key.session for key in keys if volume_of(key.session) == volume}
+    return {key.session for key in keys if volume_of(key.session) in volumes}
 
 
-def _writers(place: Place, volume: int, rows: int) -> Generator[Request, None, set[int]]:
-    """Of this volume. One whose intent is gone when it is read has a manifest by now, or is over."""
+def _writers(place: Place, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
+    """Of these volumes. One whose intent is gone when it is read has a manifest by now, or is over."""
     found = set()
     for key in (yield from place.store.listed("intent", rows)):
         yield Request("GET", "intent", key.session)
         intent = place.store.open_intent(key.session)
-        if intent and not intent.reads_only and volume_of(key.session) == volume:
+        if intent and not intent.reads_only and volume_of(key.session) in volumes:
             found.add(key.session)
     return found

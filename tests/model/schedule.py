@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 from tests.model.actors import Actor, reader, writer
 from tests.model.copying import copier, repairer
-from tests.model.deletion import delete, discard
+from tests.model.deletion import delete, delete_all, discard
 from tests.model.place import Place, Violation
 from tests.model.protocol import PROTOCOL, Protocol
 from tests.model.replicas import MAX_LAG_DAYS, REPLICAS, ReplicatedStore
 from tests.model.settling import SETTLING_DAYS, collection_at
-from tests.model.store import Key, Store, volume_of
+from tests.model.store import THIRD_VOLUME, Key, Store, volume_of
 
 STEPS = 600
 MOST_ACTORS = 7
@@ -299,6 +299,59 @@ class StaleSchedule(Schedule):
         self.home.store.late_percents = (0,) * REPLICAS
         self.home.store.day += MAX_LAG_DAYS
         super()._come_to_rest()
+
+
+class FamilySchedule(Schedule):
+    """Adds a third volume, bases of other volumes, and batches. In the story "lost links", links are lost again and
+    again. That story has no other loss, because a backup is safe only with its link or with its manifest."""
+
+    def __init__(self, seed: int, protocol: Protocol = PROTOCOL) -> None:
+        super().__init__(seed, protocol)
+        if seed % 3 == 0:
+            self.story = "lost links"
+            self.places = [self.home]
+        for place in self.places:
+            place.has_families = True
+
+    def _surprise(self, dice: float) -> None:
+        super()._surprise(dice)
+        if self.story == "lost links" and self._chance.random() < 0.2:
+            store = self.home.store
+            share = self._chance.choice((0.5, 1.0))
+            for key in [key for key in store.objects if key.kind.startswith("link")]:
+                if self._chance.random() < share:
+                    store.delete(key)
+
+    def _begin(self, place: Place) -> None:
+        """Half of the actors end at once: with more requests each, few would end otherwise."""
+        running = len(self._processes)
+        super()._begin(place)
+        if len(self._processes) > running and self._processes[-1].kind != "copy again" and self._chance.random() < 0.5:
+            self._finish(self._processes.pop().actor)
+
+    def _session(self, place: Place, kind: str) -> int | None:
+        session = super()._session(place, kind)
+        if kind == "writer" and self._chance.random() < 1 / 3:
+            return session + THIRD_VOLUME
+        return session
+
+    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+        own = super()._bases(place, session)
+        others = [each for each in place.backups() if volume_of(each) != volume_of(session)]
+        if others and (not own or self._chance.random() < 0.2):
+            return (self._chance.choice(others),)
+        return own
+
+    def _actor(self, place: Place, kind: str, session: int) -> Actor:
+        if kind != "delete":
+            return super()._actor(place, kind, session)
+        others = [each for each in place.backups() if each != session]
+        more = self._chance.sample(others, min(len(others), self._chance.choice((0, 0, 1, 2))))
+        return delete_all(place, [session, *more], self._chance.choice((2, 4, 8)))
+
+
+class StaleFamilySchedule(FamilySchedule, StaleSchedule):
+    """A `StaleSchedule` in a bank with families."""
 
 
 def violation(seed: int, protocol: Protocol = PROTOCOL) -> str | None:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from tests.model import rolls
 from tests.model.collection import Collection, Found
 from tests.model.replicas import MAX_LAG_DAYS
-from tests.model.store import Key, Request, Roll, Tomb, is_ok, manifest_key, volume_of
+from tests.model.store import Key, Request, Roll, Tomb, is_ok, manifest_key
 
 MAX_PLANNING_DAYS = 1
 SETTLING_DAYS = MAX_LAG_DAYS + MAX_PLANNING_DAYS
@@ -40,7 +39,7 @@ class SettlingCollection(Collection):
         recent = self._recent(deleted, found)
         members = (members | undeleted) - recent
 
-        pinned = {base for base in found.pinned if volume_of(base) == volume}
+        pinned = {base for base in found.pinned if found.is_ours(base)}
         needed = (found.stored | members) - deleted - discarded | pinned
         if self.rules.recent_deletions_are_pinned:
             needed |= recent & found.stored
@@ -49,39 +48,39 @@ class SettlingCollection(Collection):
             if manifest := self.store.manifest(session):
                 found.live[session] = manifest.names | manifest.hints
 
-        asked = members | self._running(volume, found)
+        asked = members | self._running(found)
         is_accounted = yield from self._accounted(Roll(frozenset(asked), frozenset()), found)
         if (recent & found.stored & needed) - found.live.keys() and self.rules.unreadable_recent_deletion_keeps:
             is_accounted = False
         over = called - members - recent if is_accounted else set()
 
+        settled = {each for each, days in found.tomb_days.items() if days >= SETTLING_DAYS}
+        skipped = settled if self.rules.comparison_reads_recent_deletions else set(found.tombs)
+        names = yield from self._compared(found, over, skipped)
+
         yield Request("GET", "clock")
         if self.store.day - self._began > MAX_PLANNING_DAYS and self.rules.plan_takes_a_day_at_most:
             return Found({})
-        yield from self._free_planned(found, over | discarded, deleted)
+        yield from self._free_planned(found, names, over | discarded, deleted)
         for session in sorted(recent - found.tombs.keys()):
             yield from self._replace_lost_tomb(session)
         if is_accounted:
-            yield from self._correct_rolls(found, members, recent, over)
+            yield from self._correct_rolls(found, names, members, recent, over)
         return found
 
     def _list(self, volume):
         store = self.store
-        found = Found((yield from rolls.read_all(self.place, volume)))
-        yield Request("LIST", "chunk")
-        found.stored = {key.session for key in store.listing("chunk") if volume_of(key.session) == volume}
-        found.stored |= {key.session for key in (yield from store.listed(f"manifest/{volume}", self._rows))}
+        found = yield from self._list_stored(volume)
         for key in (yield from store.listed("tomb", self._rows)):
-            if volume_of(key.session) == volume:
+            if self._notes_tomb(key, found):
                 self._note_tomb(key, found)
         for key in (yield from store.listed("intent", self._rows)):
             yield Request("GET", "intent", key.session)
             intent = store.objects.get(key)
             if intent is None:
                 continue
-            if not intent.is_closed:
-                found.intents[key.session] = intent
-            if not intent.reads_only and volume_of(key.session) == volume and self.rules.intents_lead_to_manifests:
+            (found.closed if intent.is_closed else found.intents)[key.session] = intent
+            if not intent.reads_only and found.is_ours(key.session) and self.rules.intents_lead_to_manifests:
                 found.stored.add(key.session)
         return found
 
@@ -114,14 +113,13 @@ class SettlingCollection(Collection):
         unlisted_days = 0 if self.rules.unlisted_tomb_is_recent else SETTLING_DAYS
         return {each for each in deleted if found.tomb_days.get(each, unlisted_days) < SETTLING_DAYS}
 
-    def _running(self, volume, found):
+    def _running(self, found):
         if not self.rules.running_backups_are_asked:
             return set()
         writers = {session for session, intent in found.intents.items() if not intent.reads_only}
-        return {each for each in writers if volume_of(each) == volume} - found.tombs.keys()
+        return {each for each in writers if found.is_ours(each)} - found.tombs.keys()
 
-    def _free_planned(self, found, over, deleted):
-        names = found.names
+    def _free_planned(self, found, names, over, deleted):
         lenders = {chunk.session for chunk in names}
         for session in sorted(over):
             yield from self._sweep(session, names)
@@ -135,11 +133,11 @@ class SettlingCollection(Collection):
             yield Request("PUT", "tomb", session)
             self.store.put(Key("tomb", session), Tomb.ROLLED)
 
-    def _correct_rolls(self, found, members, recent, over):
+    def _correct_rolls(self, found, names, members, recent, over):
         """They get the backups that their deletion did not see, and lose those that are freed."""
         sealed = {each for each in found.live if is_ok(self.store.get("seal", each))}
         live = frozenset(members | sealed - found.tombs.keys() - recent)
-        freed = over - {chunk.session for chunk in found.names} - found.pinned - found.intents.keys()
+        freed = over - {chunk.session for chunk in names} - found.pinned - found.intents.keys()
         for key, roll in found.rolls.items():
             corrected = Roll(live, roll.over - freed)
             if not corrected.over:

@@ -11,16 +11,18 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 VOLUMES = 2
+THIRD_VOLUME = 1 << 40
+"""Sessions from this number on belong to a third volume, which only the schedules with families have."""
 
 
 def volume_of(session: int) -> int:
-    """All sessions of a volume are one lineage."""
-    return session % VOLUMES
+    return VOLUMES if session >= THIRD_VOLUME else session % VOLUMES
 
 
 class Key(NamedTuple):
-    """`chunk`, `intent`, `tomb`, `seal`, `manifest/<volume>` of a session, or `roll/<volume>`. Sessions
-    are random numbers, so that a new one may lie before or behind the page that somebody is reading."""
+    """`chunk`, `intent`, `tomb`, `seal`, `manifest/<volume>` of a session, `roll/<volume>`, or `link/<volume>` with
+    the other volume as its session. Sessions are random numbers, so that a new one may lie before or behind the page
+    that somebody is reading."""
 
     kind: str
     session: int
@@ -28,11 +30,11 @@ class Key(NamedTuple):
     """The number of a chunk; 0 for the others."""
 
 
-MANIFESTS = tuple(f"manifest/{volume}" for volume in range(VOLUMES))
+MANIFESTS = tuple(f"manifest/{volume}" for volume in range(VOLUMES + 1))
 
 
 def manifest_key(session: int) -> Key:
-    return Key(MANIFESTS[session % VOLUMES], session)
+    return Key(MANIFESTS[volume_of(session)], session)
 
 
 class Request(NamedTuple):

@@ -376,6 +376,10 @@ class BackupBankSpec(ApiModel):
     """If true, new backups store only the changed blocks of a chunk. If unset, patches are enabled if the bank was
     created with them, as all new banks are. Before you enable them in an older bank, upgrade every site that uses it,
     because versions before 0.3.0 cannot read such backups."""
+    families: bool | None = None
+    """If true, the first backup of a restored, moved or cloned volume reuses the chunks of a related volume. If unset,
+    families are enabled if the bank was created with them, as all new banks are. Before you enable them in an older
+    bank, upgrade every site that uses it: the garbage collection of versions before 0.7.0 stops in such a bank."""
     read_back_days: Annotated[int, Field(ge=0, le=MAX_READ_BACK_DAYS)] = DEFAULT_READ_BACK_DAYS
     """Number of days in which the backups of a volume read back all the chunks that they reuse, and store damaged ones
     again. This downloads about one full backup of each volume in that time. The value 0 turns it off. Chunks in a

@@ -143,8 +143,8 @@ class VolumeBackupStatus(RunStatus):
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
     """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
-    """ID of the earlier backup of this volume that this incremental backup was deduplicated against; see
-    progress.bytesReused. That backup can be deleted at any time without affecting this one."""
+    """ID of the earlier backup, of this volume or a related one, that this incremental backup was deduplicated against;
+    see progress.bytesReused. That backup can be deleted at any time without affecting this one."""
     locked_until: Time | None = None
     """When the S3 Object Lock of the backup expires, according to its commit record. The field remains set after that
     time. Unset if the BackupBank had no spec.lock when the backup was created."""

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 from typing import Any, Literal
 
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, member_tags
@@ -24,7 +25,15 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.lineage import CREATOR_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG, TOGETHER_TAG
+from cinderbank.lineage import (
+    CREATOR_TAGS,
+    ROOT_IMAGE_TAG,
+    RUN_TAG,
+    SET_LEADER_TAG,
+    SET_SIZE_TAG,
+    TOGETHER_TAG,
+    Kinship,
+)
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
@@ -181,6 +190,7 @@ class PinSource(Step):
         backup_id = memory.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
+        image_tags = {ROOT_IMAGE_TAG: o.server.image_id} if o.server is not None and o.server.image_id else {}
         source, omitted = trim_properties(self.source)
         if omitted:
             context.records.event(NOT_BACKED_UP, describe_omissions(omitted), warning=True)
@@ -191,7 +201,7 @@ class PinSource(Step):
             started_at=o.now,
             source=source,
             claim=self.claim,
-            source_tags={**o.subject.tags, **omitted} or None,
+            source_tags={**o.subject.tags, **image_tags, **omitted} or None,
             # When an existing snapshot was taken, the server may have had other volumes.
             server_description=None if o.request.snapshot_id else o.subject.server,
         )
@@ -207,8 +217,33 @@ class OpenSession(Effect):
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         site, backup_id = required(memory.site), required(memory.backup_id)
         volume_id = required(memory.source).id
-        context.bank.open_session(site, backup_id, volume_id, incremental=self.incremental)
+        find_kinship = partial(_find_kinship, o, context, memory)
+        context.bank.open_session(site, backup_id, volume_id, incremental=self.incremental, find_kinship=find_kinship)
         return intents.mark_done(memory, self.intent)
+
+
+def _find_kinship(o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> Kinship:
+    source = required(memory.source)
+    pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)
+    tags = {**(memory.source_tags or {}), **pvc_tags, **o.request.maker_tags}
+    kinship = Kinship.of(source.id, tags, source.metadata, source.image_metadata)
+    if o.request.root_disk_of:
+        return kinship
+    return replace(kinship, cloned_from=_cloned_from(source.id, context.cinder))
+
+
+def _cloned_from(volume_id: VolumeId, cinder: Cinder) -> str:
+    """Return the volume that Cinder has cloned this one from, directly or through a snapshot; empty if it is unknown."""
+    try:
+        volume = cinder.find_volume(volume_id)
+        if volume is None:
+            return ""
+        if volume.snapshot_id is None:
+            return volume.source_volume_id or ""
+        snapshot = cinder.find_parent_snapshot(volume)
+    except CinderbankError:
+        return ""  # no backup waits for a relative
+    return "" if snapshot is None else snapshot.volume_id
 
 
 @dataclass(frozen=True, slots=True)

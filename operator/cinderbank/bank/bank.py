@@ -29,6 +29,7 @@ from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.incremental import choose_base, previous_backup
 from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader, find_chunks
+from cinderbank.bank.data.relatives import link_with_relative
 from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReader, read_metadata
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
@@ -55,6 +56,7 @@ from cinderbank.bank.store.interface import (
 from cinderbank.bank.store.versions import HISTORY_ADVICE, VersionedStore, as_versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, Selection, SelectionFailure, VolumeId
+from cinderbank.lineage import Kinship
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import KeyManagerSecret
 
@@ -228,6 +230,8 @@ class StoredBank:
     newest_data_key: str | None = None
     patches: bool | None = None
     """Whether new backups store patches. None selects the setting in bank.json."""
+    families: bool | None = None
+    """Whether a volume's first backup may build on a related volume. None selects the setting in bank.json."""
     lock: LockSetting | None = None
     at: datetime | None = None
     """If set, `store` is replaced by a read-only view of the bank at this time."""
@@ -292,6 +296,10 @@ class StoredBank:
     @property
     def has_patches(self) -> bool:
         return self.open().has_patches if self.patches is None else self.patches
+
+    @property
+    def has_families(self) -> bool:
+        return self.open().has_families if self.families is None else self.families
 
     def writing_keys(self) -> BackupKeys | None:
         """Return the keys that encrypt a new backup; None in a bank without encryption.
@@ -406,13 +414,26 @@ class StoredBank:
         return BackupReader.open(self.store, site, backup_id, self.keys).escrowed_key()
 
     def open_session(
-        self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True, is_copy: bool = False
+        self,
+        site: str,
+        backup_id: BackupId,
+        volume_id: VolumeId,
+        *,
+        incremental: bool = True,
+        is_copy: bool = False,
+        find_kinship: Callable[[], Kinship] | None = None,
     ) -> None:
         self.require_own(site)
         self._prepare_for_backups()
 
         def choose() -> tuple[BaseRef, ...]:
-            return choose_base(self.store, site, volume_id, backup_id, is_copy=is_copy) if incremental else ()
+            if not incremental:
+                return ()
+            own = choose_base(self.store, site, volume_id, backup_id, is_copy=is_copy)
+            if own or find_kinship is None or not self.has_families:
+                return own
+            new = layout.CommitKey(site, backup_id, volume_id)
+            return link_with_relative(self.store, new, find_kinship(), self.writing_keys())
 
         commit.open_session(self.store, site, backup_id, volume_id, choose)
 

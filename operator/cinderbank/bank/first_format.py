@@ -84,7 +84,7 @@ def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
     keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
     for key in compress(keys, map_parallel(lambda key: has_legacy_tombstone(store, known, key.session), keys)):
         yield from (row.key for row in store.list_keys(layout.second_copy(layout.commit_record(*key))))
-        if key.backup_id not in known.pinned((key.site, key.volume_id)):
+        if key.backup_id not in known.pinned(known.family_of(key)):
             prefix = layout.second_copy(layout.backup_prefix(*key))
             yield from (row.key for row in store.list_keys(prefix) if layout.is_session_object(prefix, row.key))
 

@@ -216,6 +216,11 @@ def deletion_record(site: str, backup_id: str, volume_id: str) -> str:
     return deletion_records_prefix(site, volume_id) + _valid_backup_id(backup_id)
 
 
+def link(site: str, volume_id: str, linked_id: str) -> str:
+    """Return the key of one end of a link. It has the form of a deletion record's, with the other UUID as a ULID."""
+    return deletion_record(site, ulid(int(_valid_volume_id(linked_id).replace("-", ""), 16)), volume_id)
+
+
 def recent_scrubs() -> str:
     """Return the key of the list of recent damage reports, which exists only where listings can be stale."""
     return f"{SCRUBS}recent"

@@ -46,6 +46,7 @@ class VisibleBank(StoredBank):
         super().__init__(store, whole.site, whole.read_only, whole.expected_bank_id, whole.now, keks=whole.keks)
         self.accepts_plain = whole.accepts_plain
         self.patches = whole.patches
+        self.families = whole.families
         self.lock = whole.lock
         self.at = whole.at
 

@@ -58,7 +58,7 @@ COMMAND_GROUPS = {
     "bank check": {"Which backups": "--site --volume --since --until --bucket-time"},
     "bank import": {
         "Input": "--format --size --allow-incomplete",
-        "New backup": "--name --bootable --image-property --reset-boot-settings --tag --description --owner --full",
+        "New backup": "--name --bootable --image-property --reset-boot-settings --tag --description --owner --full --related-to",
     },
     "bank prune": {
         "Retention": f"{_RETENTION} --time-zone --max-deletes",

@@ -351,6 +351,7 @@ def _parse_server(server: JsonBody) -> ServerFacts:
         volume_ids=tuple(VolumeId(each.id()) for each in server.objects(ATTACHED_VOLUMES_KEY)),
         metadata=server.texts("metadata"),
         has_image="image" in server.names(),
+        image_id=server.inner("image").text("id")[:64] if "image" in server.names() else "",
         task_state=server.text(TASK_STATE_KEY) if server.text("OS-EXT-STS:vm_state") else None,
         disk_gib=_flavor_gib(server, "disk"),
         ephemeral_gib=_flavor_gib(server, "ephemeral"),

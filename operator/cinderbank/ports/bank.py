@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
@@ -18,6 +19,7 @@ from cinderbank.facts import (
     VolumeId,
     size_gib,
 )
+from cinderbank.lineage import Kinship
 from cinderbank.ports.cloud import KeyManagerSecret
 
 
@@ -123,10 +125,19 @@ class Bank(Protocol):
         """Return the volume's encryption key that is stored with this committed backup. Read-only. Raise SourceGone
         (BackupNotFound, or EncryptionKeyNotFound if the backup has no key)."""
 
-    def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
+    def open_session(
+        self,
+        site: str,
+        backup_id: BackupId,
+        volume_id: VolumeId,
+        *,
+        incremental: bool = True,
+        find_kinship: Callable[[], Kinship] | None = None,
+    ) -> None:
         """Write the session's intent, which must precede any chunk (rule W1 in docs/bank-format.md). With
-        `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused. An
-        existing intent is not changed. Idempotent until the session ends."""
+        `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused. If
+        there is none and the bank has families, call `find_kinship` and pin the backup of a related volume. An existing
+        intent is not changed. Idempotent until the session ends."""
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         """Commit a session whose manifest exists (rules W5 to W7), and return `sha256:<hex>` of the manifest.

@@ -49,6 +49,8 @@ class BankConfig:
     """The maximum number of concurrent transfers with this bank, or None. The runner's slots apply too."""
     patches: bool | None = None
     """Whether new backups store patches. None: as bank.json says."""
+    families: bool | None = None
+    """Whether a volume's first backup may build on a related volume. None: as bank.json says."""
     concurrent_requests: Annotated[int, Field(ge=1)] | None = None
     """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
     lock: LockSetting | None = None

@@ -45,6 +45,7 @@ def open_bank(config: BankConfig, store: ObjectStore) -> StoredBank:
         accepts_plain=config.accepts_plain,
         newest_data_key=config.newest_data_key,
         patches=config.patches,
+        families=config.families,
         lock=config.lock,
         at=config.at,
         read_back_period=config.read_back_period,

@@ -41,9 +41,10 @@ class ChangeTracker:
         self._digest = Envelope(keys).digest
         self._sequence = 0
         self._earlier: tuple[BackupId, ...] = ()
-        if attempt.base and (stamps := attempt.base.manifest.stamps) and not reads_everything:
+        base = attempt.base_with_stamps
+        if base and (stamps := base.manifest.stamps) and not reads_everything:
             self._sequence = stamps.sequence + 1
-            self._earlier = (*stamps.earlier, attempt.base.backup_id)[-VERIFIED_WITHIN_BACKUPS:]
+            self._earlier = (*stamps.earlier, base.backup_id)[-VERIFIED_WITHIN_BACKUPS:]
 
     def store(self, stamps: Iterable[bytes]) -> StampsRef:
         """Store all chunks and their stamps. If a stamp proves to be wrong, report the earlier backups that relied on

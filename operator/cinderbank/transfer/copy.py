@@ -19,6 +19,7 @@ from cinderbank.bank.data.commit import ReusesDamage
 from cinderbank.bank.data.heartbeats import send_heartbeats
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.relatives import kinship_of
 from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest
@@ -31,6 +32,7 @@ from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.bank.store.resources import compute_slots
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import ENCRYPTION_TAG, VolumeId
+from cinderbank.lineage import Kinship
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy_reads import copy_chunks
 from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, limits_for
@@ -134,7 +136,7 @@ class _CopyAttempt:
         site, copy_id = self._session.site, self._session.backup_id
         store = self._target.store
         volume_id = self._original.description.volume_id
-        self._target.open_session(site, copy_id, volume_id, is_copy=True)
+        self._target.open_session(site, copy_id, volume_id, is_copy=True, find_kinship=self._kinship)
         with (
             # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
             run_in_background(partial(self._target.heartbeat, copy_id, site)) as heartbeat,
@@ -157,6 +159,11 @@ class _CopyAttempt:
             self._target.discard(site, copy_id)
             raise
         return copy
+
+    def _kinship(self) -> Kinship:
+        """The relatives of the original. The copy of its base is the most similar one, if the target has that."""
+        kinship = kinship_of(self._original)
+        return replace(kinship, backup_id=self._original.description.base_id or kinship.backup_id)
 
     def _write_copy(self, attempt_number: int, intent: SessionIntent | None) -> Manifest:
         original = self._original

@@ -14,7 +14,7 @@ from queue import SimpleQueue
 from typing import NamedTuple
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.incremental import open_base
+from cinderbank.bank.data.incremental import BaseBackup, open_base
 from cinderbank.bank.data.pack_writer import PackWriter, PendingPatch
 from cinderbank.bank.data.patching import max_pack_bytes, patch_for
 from cinderbank.bank.data.read_back import ReadBack
@@ -443,7 +443,15 @@ class BackupAttempt:
         return ReadBack(reader, bank.read_back_period, self._description.snapshot_at, is_postponed=is_postponed)
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
-        return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
+        base = self.base_with_stamps
+        return iter(()) if base is None else stamped_entries(self._store, base.reader)
+
+    @property
+    def base_with_stamps(self) -> BaseBackup | None:
+        """The base, unless it is of another volume: its stamps say nothing about the data of this one."""
+        if self.base is None or self.base.manifest.key.volume_id != self._description.volume_id:
+            return None
+        return self.base
 
     def _find_stored_chunks(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""

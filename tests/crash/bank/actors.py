@@ -17,14 +17,15 @@ from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.bank.format.manifest import SourceHash
-from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.format.records import BaseRef, Link
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.families import write_link
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, SourceGone
-from cinderbank.facts import BackupId
+from cinderbank.facts import BackupId, VolumeId
 from tests.crash.bank.patched import BLOCK, after_nights, store_with_patches
 from tests.crash.bank.scheduler import SteppedStore
 from tests.fakes.backups import CHUNK, VOLUME, bank_on, describe, put_chunk, reuse_chunk
@@ -140,15 +141,19 @@ def write(
     bases: tuple[BaseRef, ...] = (),
     attempt: int = 1,
     block_bytes: int = 0,
+    volume_id: VolumeId = VOLUME,
 ) -> None:
     """W1 to W7, with the bank's own parts; chunks that a pinned base has are borrowed (W2)."""
     bank = bank_on(store, site)
     bank_id = bank.open().bank_id
-    commit.open_session(store, site, backup_id, VOLUME, lambda: bases)
+    for base in bases:
+        if base.volume_id not in (None, volume_id):
+            write_link(store, Link(site, volume_id, base.volume_id))
+    commit.open_session(store, site, backup_id, volume_id, lambda: bases)
     bank.heartbeat(backup_id, site)
     if not bank.observe(site, backup_id).manifest:
         write_chunks(store, site, backup_id, content, bank_id, attempt, block_bytes)
-    bank.seal(site, backup_id, VOLUME)
+    bank.seal(site, backup_id, volume_id)
 
 
 def write_chunks(
@@ -158,11 +163,11 @@ def write_chunks(
     if intent is None:
         raise SourceGone("the session is broken", reason="SessionBroken")
     geometry = Geometry(len(content), CHUNK, PART_ENTRIES, block_bytes)
-    lenders = [open_base(store, ref, VOLUME, geometry) for ref in intent.bases]
+    lenders = [open_base(store, ref, intent.volume_id, geometry) for ref in intent.bases]
     lent = [iter(lender.lent()) for lender in lenders if lender is not None]
-    writer = BackupWriter(store, SessionRef(site, backup_id), VOLUME, attempt, geometry)
+    writer = BackupWriter(store, SessionRef(site, backup_id), intent.volume_id, attempt, geometry)
     (store_with_patches if block_bytes else _store_whole)(writer, content, lent)
-    about = replace(describe(content, backup_id=backup_id), site=site)
+    about = replace(describe(content, backup_id=backup_id), site=site, volume_id=intent.volume_id)
     writer.finish(about, bank_id, 0, SourceHash(), intent_id=intent.intent_id)
 
 

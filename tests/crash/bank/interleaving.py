@@ -11,7 +11,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.metadata import state
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone, Unavailable
-from cinderbank.facts import BackupId
+from cinderbank.facts import BackupId, VolumeId
 from tests.crash.bank.actors import (
     SITES,
     Invariant,
@@ -28,6 +28,7 @@ from tests.crash.bank.patched import BLOCK
 from tests.crash.bank.scheduler import Actor, Scheduler, SteppedStore
 from tests.fakes.backups import VOLUME, bank_on
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.relatives import link_keys, volume
 
 STEPS = 3000
 MOST_ACTORS = 7
@@ -67,6 +68,9 @@ class Interleaving:
                 self.invariant.check()
         finally:
             self.scheduler.close()
+
+    def _volume_of(self, backup_id: BackupId) -> VolumeId:
+        return VOLUME
 
     def _step(self) -> None:
         chance, living = self.chance, self.scheduler.living()
@@ -137,14 +141,14 @@ class Interleaving:
 
         def work(store: SteppedStore) -> None:
             try:
-                write(store, site, backup_id, content, bases, attempt, block_bytes)
+                write(store, site, backup_id, content, bases, attempt, block_bytes, self._volume_of(backup_id))
             except DataCorrupt:
                 # What it wrote went under its hands: only a session that is over may say so. A late writer can
                 # bring the intent back, but not take the tombstone away.
                 has_intent = layout.intent(site, backup_id) in self.store.objects
                 assert not has_intent or state.has_tombstone(self.store, site, backup_id)
                 return
-            self.invariant.completed.add(layout.CommitKey(site, backup_id, VOLUME))
+            self.invariant.completed.add(layout.CommitKey(site, backup_id, self._volume_of(backup_id)))
 
         self.scheduler.start("writer", work, pace)
 
@@ -159,7 +163,7 @@ class Interleaving:
         bank = bank_on(store, site)
         with suppress(BrokenInvariant):
             if not bank.observe(site, backup_id).sealed:
-                self.invariant.deleted.add(layout.CommitKey(site, backup_id, VOLUME))
+                self.invariant.deleted.add(layout.CommitKey(site, backup_id, self._volume_of(backup_id)))
                 while not bank.discard(site, backup_id):
                     pass
 
@@ -171,3 +175,24 @@ class Interleaving:
         assert report.refusal is None or report.refusal.retryable, report.refusal
         self.collected += report.freed_objects
         self.kept += [each.message for each in report.kept]
+
+
+class FamilyInterleaving(Interleaving):
+    """One site with three volumes, whose backups take any base. Some are deleted in batches."""
+
+    def __init__(self, seed: int, *, loses_links: bool) -> None:
+        super().__init__(seed, SITES[:1])
+        self._loses_links = loses_links
+
+    def _volume_of(self, backup_id: BackupId) -> VolumeId:
+        return volume(layout.CROCKFORD.index(backup_id[-1]) % 3)
+
+    def _step(self) -> None:
+        if self._loses_links and self.chance.random() < 0.005:
+            self.store.delete_many(link_keys(self.store))
+        super()._step()
+
+    def _delete(self, store: SteppedStore, key: layout.CommitKey) -> None:
+        batch = sorted({key, *sealed_backups(self.store)[:1]})
+        self.invariant.deleted.update(batch)
+        bank_on(store, key.site).delete_all(batch, lambda backup_id: None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from functools import partial
 from itertools import count
 from random import Random
@@ -15,13 +14,11 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format import index
 from cinderbank.bank.format.records import BaseRef, DeletionRecord
 from cinderbank.bank.layout import CommitKey
-from cinderbank.bank.maintenance import references
-from cinderbank.bank.metadata import inventory
-from cinderbank.bank.metadata.deletion_records import read_deletion_records
+from cinderbank.bank.maintenance import freeing, gc, references
 from cinderbank.bank.metadata.inventory import BankInventory
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
-from tests.crash.bank.interleaving import Interleaving
+from tests.crash.bank.interleaving import FamilyInterleaving, Interleaving
 from tests.crash.bank.patched import BLOCK, after_nights
 from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, bank_on, sample
@@ -56,6 +53,13 @@ def test_without_faults_no_collection_reports_a_loss(seed: int) -> None:
     assert schedule.kept == []
 
 
+@pytest.mark.parametrize("seed", sampled(range(SEEDS), 1))
+def test_related_volumes_lose_no_backup_with_or_without_their_links(seed: int) -> None:
+    schedule = FamilyInterleaving(seed, loses_links=seed % 2 == 0)
+    schedule.run(backups=3)
+    assert len(schedule.invariant.completed) >= 3
+
+
 def test_collections_do_free_something() -> None:
     freed = 0
     for seed in range(40):
@@ -68,13 +72,11 @@ def test_collections_do_free_something() -> None:
 
 
 def _who_is_live_on_a_roll_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
-    read_all = read_deletion_records
-
-    def without_live(*where: Any) -> Iterator[tuple[str, DeletionRecord]]:
-        for name, roll in read_all(*where):
-            yield name, DeletionRecord(frozenset(), roll.over)
-
-    monkeypatch.setattr(inventory, "read_deletion_records", without_live)
+    parse = DeletionRecord.of
+    monkeypatch.setattr(DeletionRecord, "of", lambda document: DeletionRecord(frozenset(), parse(document).over))
+    # The comparison with the site is a second lock on the same door.
+    for module in (gc, freeing):
+        monkeypatch.setattr(module, "compare_with_site", lambda *_: None)
 
 
 def test_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:

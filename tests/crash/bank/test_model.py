@@ -7,6 +7,7 @@ from dataclasses import fields
 
 import pytest
 
+from tests.crash.bank.test_family_model import DIRECTED as DIRECTED_FAMILIES
 from tests.crash.bank.test_stale_model import DIRECTED as DIRECTED_STALE
 from tests.model.director import Stage
 from tests.model.place import Violation
@@ -395,6 +396,6 @@ def test_a_directed_schedule_loses_a_backup_without_its_rule(play: Play, rules: 
 
 def test_every_rule_is_missed_or_known_as_a_belt() -> None:
     missed = {rule for _, rules in DIRECTED for rule in rules}
-    missed |= DIRECTED_STALE.keys()
+    missed |= DIRECTED_STALE.keys() | DIRECTED_FAMILIES.keys()
     missed |= {rule for mutant in MUTANTS for rule in mutant.rules}
     assert {field.name for field in fields(Protocol)} - missed == BELTS

@@ -1,18 +1,21 @@
 """The real earlier releases meet a bank with patches: they refuse what they do not know, and delete nothing needed.
-Those that know patches restore and delete what today's code has written. Stamps disturb none of them."""
+Those that know patches restore and delete what today's code has written. Stamps disturb none of them, and
+those since 0.2.0 lose nothing in a bank with families."""
 
 import hashlib
 import os
 import pickle
 import subprocess
 import sys
+from datetime import timedelta
 
 import pytest
 
 from cinderbank.bank.data.reader import BackupReader
 from tests.fakes.backups import SITE
+from tests.fakes.relatives import link_keys
 from tests.fakes.stamped_volume import stamp_keys
-from tests.golden import make_stamps
+from tests.golden import make_families, make_stamps
 from tests.golden.make_patches import make
 from tests.stage.releases import RELEASES, unpack
 from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
@@ -101,3 +104,33 @@ def test_it_restores_checks_and_deletes_backups_with_stamps(commit, name, tmp_pa
         assert [volume.read(each) for each in kept] == [volume.contents[each] for each in kept]
         assert stamp_keys(volume.store) == [key for key in stamps if any(numbered(each) in key for each in kept)]
         assert kept or not [key for key in objects if f"{SITE}/backups/" in key or "/chunks/" in key]
+
+
+@pytest.mark.parametrize("commit", RELEASES[1:])
+def test_it_loses_nothing_in_a_bank_with_families(commit, tmp_path):
+    release = unpack(commit, tmp_path)
+    for name in ("families/plain", "families/encrypted"):
+        golden = Golden(name)
+        # Without patches, only the links can stop version 0.2.0.
+        bank = make_families.make(is_encrypted=bool(golden.key_files), has_patches=commit in RELEASES[2:])
+        golden.store.objects = dict(bank.store.objects)
+        contents, links = dict(bank.contents), link_keys(bank.store)
+        first, second, third, single = sorted(contents)
+        deletions = [(first,), (second,), (first, second), (third, single)]
+        maintenance = [("collect", None), ("repair", None), ("collect", None), ("collect", None)]
+        stories = [[*(("delete", key.backup_id) for key in gone), *maintenance] for gone in deletions]
+        reads = [("read", key.backup_id) for key in contents]
+        (outcomes, _), *results = played(release, golden, [reads, *stories])
+        assert outcomes == [hashlib.sha512(each).hexdigest() for each in contents.values()]
+        for gone, (outcomes, objects) in zip(deletions, results, strict=True):
+            assert outcomes[: len(gone)] == ["True"] * len(gone)
+            assert outcomes[-1].startswith("BankFormatUnknown") and "families" in outcomes[-1]
+            bank.store.objects = objects
+            bank.store.modified = dict.fromkeys(objects, bank.store.now)
+            bank.contents = {key: content for key, content in contents.items() if key not in gone}
+            bank.assert_intact()
+            assert link_keys(bank.store) == links
+            # This release completes the deletions that the earlier one has begun.
+            bank.store.now += timedelta(days=31)
+            assert (bank.collect(), bank.unneeded_chunks(), bank.defects()) == ([], set(), [])
+            bank.assert_intact()

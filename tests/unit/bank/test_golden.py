@@ -27,7 +27,7 @@ from tests.unit.bank.test_upgrade import Golden
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = [
     path.parent
-    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks", "stamps/*", "*/stamps")
+    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks", "stamps/*", "*/stamps", "families/*")
     for path in sorted(GOLDEN.glob(f"{kind}/expected.json"))
 ]
 
@@ -72,6 +72,8 @@ def test_all_are_there() -> None:
         "stamps",
         "stamps",
         "stamps",
+        "encrypted",
+        "plain",
     ]
 
 
@@ -150,3 +152,14 @@ def test_a_directory_bank_restores_after_a_deletion(
     assert main(["bank", "export", "disk", str(image), bank]) == 0
     with image.open("rb") as file:
         assert hashlib.file_digest(file, "sha512").hexdigest() == newer["sha512"]
+
+
+@pytest.mark.parametrize("name", ["families/plain", "families/encrypted"])
+def test_the_stored_links_of_a_family_are_understood(name: str) -> None:
+    golden = Golden(name)
+    assert golden.flaws() == []
+    for site, backup_id in sorted(golden.backups)[:2]:
+        assert golden.bank().delete(site, backup_id)
+        del golden.backups[site, backup_id]
+    assert golden.maintain(0, 31) == golden.flaws() == []
+    assert golden.contents() == golden.backups

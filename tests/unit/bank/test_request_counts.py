@@ -54,14 +54,15 @@ def test_a_bank_that_deletes_a_backup_each_night(new: dict[str, Cost]) -> None:
     )
 
 
-def test_other_volumes_cost_only_checks_and_collections(new: dict[str, Cost]) -> None:
+def test_other_volumes_cost_no_backup_or_restore_anything(new: dict[str, Cost]) -> None:
+    """A deletion in a small site reads their manifests, in case a link is lost."""
     volumes = 16
     assert_within(
         AgedBank(volumes, 2).costs(),
         new,
         backup=(0, 0),
         restore=(0, 0),
-        deletion=(0, 0),
+        deletion=(2 * volumes, 2),
         check=(22 * volumes, 4 * volumes),
         collection=(6 * volumes, 2 * volumes),
     )

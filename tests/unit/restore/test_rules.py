@@ -247,6 +247,7 @@ def test_the_transfer_is_told_whether_to_salvage(salvage: bool) -> None:
 LINE = {
     "cinderbank.io/restored-backup-id": restore_request().backup_id,
     "cinderbank.io/restored-from": "source",
+    "cinderbank.io/restored-from-backup": restore_request().backup_id,
     "cinderbank.io/origin": "source",
     "cinderbank.io/restored-at": "2026-11-22T12:00:00Z",
 }

@@ -21,6 +21,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, DamageReport
+from cinderbank.bank.metadata.families import read_family
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, map_parallel
@@ -44,12 +45,11 @@ class DamageWriter:
         that a check has `checked`. Earlier reports stay, and are not repeated. Raises what the store raises."""
         log = DamageLog.read(self.store)
         log.found(damage)
-        # Only the backups of one site and volume share chunks.
-        volumes = {(session.site, volume_id) for session, volume_id in damage.backups.items() if damage.chunks}
         searched = {*checked, *(CommitKey(*session, volume_id) for session, volume_id in damage.backups.items())}
         # The second pass finds the manifests that were written while the first one was not in a report yet.
         for _ in range(2):
-            sessions = {key for volume in sorted(volumes) for key in self._sessions_of(*volume)}
+            volumes = self._related_volumes(damage)
+            sessions = set[CommitKey]().union(*map_parallel(lambda volume: self._sessions_of(*volume), volumes))
             others = [key for key in sorted(sessions - searched) if key.session not in log.known.backups]
             uses = map_parallel(partial(self._find_use, damage), others, PARALLEL_BACKUPS)
             for key, is_user in zip(others, uses, strict=True):
@@ -58,6 +58,15 @@ class DamageWriter:
                 if is_user:
                     log.found(Damage(backups={key.session: key.volume_id}))
             log.write(self._put_report)
+
+    def _related_volumes(self, damage: Damage) -> list[tuple[str, VolumeId]]:
+        """Return the volumes whose backups may use the lost chunks: only the backups of one family share any."""
+        volumes: set[tuple[str, VolumeId]] = set()
+        for session, volume_id in damage.backups.items() if damage.chunks else ():
+            if (session.site, volume_id) not in volumes:
+                family = read_family(self.store, session.site, volume_id)
+                volumes.update((session.site, each) for each in family.volumes)
+        return sorted(volumes)
 
     def _sessions_of(self, site: str, volume_id: VolumeId) -> set[CommitKey]:
         """Return the keys at which this volume may have a manifest, committed or not."""

@@ -22,12 +22,12 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import StoredChunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.format.records import BaseRef, Link
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, known_damage
-from cinderbank.bank.metadata.deletion_records import read_deletion_records
+from cinderbank.bank.metadata.families import has_link, read_family
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
@@ -84,18 +84,21 @@ def open_base(
     """Open the base of an incremental backup. The caller must have pinned it first, so that garbage collection cannot
     delete its chunks while we check them (rule W2 in docs/bank-format.md).
 
-    Return None if it is deleted, damaged or incompatible, or a damage report is unreadable. The tombstone is read last,
-    so if a deletion writes a tombstone and then finds no commit record, no session reuses chunks afterwards. A deletion
-    record stands in for a tombstone that is lost or not copied yet. Raises only errors that are unrelated to the base,
-    such as an outage or a missing permission.
+    Return None if it is deleted, damaged, incompatible or of another family, or a damage report is unreadable. The
+    tombstone is read last, so if a deletion writes a tombstone and then finds no commit record, no session reuses
+    chunks afterwards. A deletion record stands in for a tombstone that is lost or not copied yet. Raises only errors
+    that are unrelated to the base, such as an outage or a missing permission.
     """
-    if ref.volume_id not in (None, volume_id):
-        return None
+    key = CommitKey(ref.site, ref.backup_id, ref.volume_id or volume_id)
     try:
-        records = read_deletion_records(store, ref.site, volume_id)
-        if any(ref.backup_id in record.over for _, record in records):
+        family = read_family(store, ref.site, volume_id)
+        if key.volume_id not in family.volumes:
+            # The link was written before the intent, so a stale listing may still omit it.
+            if not has_link(store, Link(ref.site, volume_id, key.volume_id)):
+                return None
+            family = read_family(store, ref.site, key.volume_id)
+        if any(ref.backup_id in record.over for record in family.records.values()):
             return None
-        key = CommitKey(ref.site, ref.backup_id, volume_id)
         manifest = state.open_manifest(store, key, None if keys is None else keys.ring)
         if manifest is None or state.has_tombstone(store, *key.session):
             return None

@@ -297,7 +297,7 @@ def _parse_sessions(document: Fields, own: BackupDescription) -> tuple[SessionRe
     if not sessions or sessions[0] != (own.site, own.backup_id):
         raise document.bad("sessions", "the first one is not the backup's own")
     if any(session.site != own.site for session in sessions):
-        # Before it deletes chunks, garbage collection reads only the backups of this volume at this site.
+        # Before it deletes chunks, garbage collection reads only the backups of this site.
         raise document.bad("sessions", "names a session of another site")
     return sessions
 

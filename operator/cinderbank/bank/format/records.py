@@ -37,7 +37,9 @@ VOLUME_ENCRYPTION = "volume-encryption"
 ciphertext without its key, and nobody could ever read that volume."""
 PATCHES = "patches"
 """A required feature of a manifest whose index can name patches."""
-KNOWN_FEATURES = frozenset({ENCRYPTION, VOLUME_ENCRYPTION, PATCHES})
+FAMILIES = "families"
+"""A required feature of a link: a release that does not know it would free chunks that another volume needs."""
+KNOWN_FEATURES = frozenset({ENCRYPTION, VOLUME_ENCRYPTION, PATCHES, FAMILIES})
 _HEX = re.compile(r"[0-9a-f]*", re.ASCII)
 _SUM = b',"sum":"'
 _SUM_END = re.compile(rb'([0-9a-f]{64})"\} *')
@@ -231,21 +233,26 @@ class BankHeader:
     created: str
     has_patches: bool = False
     """True if backups have patches unless their writer is configured otherwise."""
+    has_families: bool = False
+    """True if a volume's first backup may build on a related volume, unless its writer is configured otherwise."""
     NAME = "cinderbank"
 
     @classmethod
     def new(cls, now: datetime) -> BankHeader:
-        return cls(str(uuid.uuid4()), now.astimezone(UTC).isoformat(timespec="seconds"), has_patches=True)
+        created = now.astimezone(UTC).isoformat(timespec="seconds")
+        return cls(str(uuid.uuid4()), created, has_patches=True)
 
     def dump(self) -> bytes:
-        more = {"patches": True} if self.has_patches else {}
+        settings = {"patches": self.has_patches, "families": self.has_families}
+        more = {name: True for name, is_on in settings.items() if is_on}
         return to_json({"bank_id": self.bank_id, "created": self.created, **more}, self.NAME)
 
     @classmethod
     def parse(cls, body: bytes, where: str) -> BankHeader:
         document = Fields.parse(body, where, cls.NAME)
         has_patches = bool(document.optional("patches", document.boolean))
-        return cls(document.uuid("bank_id"), document.text("created", 64), has_patches)
+        has_families = bool(document.optional("families", document.boolean))
+        return cls(document.uuid("bank_id"), document.text("created", 64), has_patches, has_families)
 
 
 @dataclass(frozen=True, slots=True)
@@ -418,14 +425,14 @@ class Tombstone:
         return cls(document.optional("volume_id", document.volume_id), TombstoneCause(cause))
 
 
-MAX_DELETION_RECORD_BYTES = 1 << 20
-MAX_DELETION_RECORD_IDS = 15_000
-"""The maximum length of each list; two lists of that length are some 900 KB of JSON."""
+MAX_DELETION_RECORD_BYTES = 6 << 20
+MAX_DELETION_RECORD_IDS = 100_000
+"""The maximum length of each list; two lists of that length are 5.8 MB of JSON."""
 
 
 @dataclass(frozen=True, slots=True)
 class DeletionRecord:
-    """The remaining (`live`) and deleted (`over`) backups of one volume at one site, at the time of a deletion. Only
+    """The remaining (`live`) and deleted (`over`) backups of one family at one site, at the time of a deletion. Only
     backups in `live`, and later ones that reuse their chunks, can need chunks of a session in `over`."""
 
     live: frozenset[BackupId]
@@ -443,7 +450,10 @@ class DeletionRecord:
 
     @classmethod
     def parse(cls, body: bytes, where: str) -> DeletionRecord:
-        document = Fields.parse(body, where, cls.NAME)
+        return cls.of(Fields.parse(body, where, cls.NAME))
+
+    @classmethod
+    def of(cls, document: Fields) -> DeletionRecord:
         found = []
         for name in ("live", "over"):
             ids = document.texts(name, MAX_DELETION_RECORD_IDS)
@@ -451,3 +461,39 @@ class DeletionRecord:
                 raise document.bad(name, "holds an element that is not a backup id")
             found.append(frozenset(map(BackupId, ids)))
         return cls(*found)
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """One end of a link, stored at `volume_id`: the backups of the two volumes may share chunks.
+
+    It has the folder and the format name of a deletion record. So every release since 0.2.0 reads it before it frees a
+    chunk of that volume, and stops if it does not know the feature.
+    """
+
+    site: str
+    volume_id: VolumeId
+    linked: VolumeId
+
+    @property
+    def key(self) -> str:
+        return layout.link(self.site, self.volume_id, self.linked)
+
+    @property
+    def other_end(self) -> Link:
+        return Link(self.site, self.linked, self.volume_id)
+
+    def dump(self) -> bytes:
+        fields = {"site": self.site, "volume_id": self.volume_id, "linked": self.linked}
+        return to_json(fields, DeletionRecord.NAME, FAMILIES)
+
+
+def parse_record_or_link(body: bytes, where: str) -> DeletionRecord | Link:
+    """Parse an object in the folder of deletion records. `where` is the key of its first copy."""
+    document = Fields.parse(body, where, DeletionRecord.NAME)
+    if FAMILIES not in document.required:
+        return DeletionRecord.of(document)
+    link = Link(document.site("site"), document.volume_id("volume_id"), document.volume_id("linked"))
+    if link.key != where:
+        raise DataCorrupt(f"{where}: contains the link {link.key}")
+    return link

@@ -24,6 +24,7 @@ from cinderbank.bank.maintenance.freeing import BATCHES_PER_CALL, free_space
 from cinderbank.bank.maintenance.sweep import PARALLEL_MARKERS, Sweeper
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.deletion_records import read_deletion_records, write_deletion_records
+from cinderbank.bank.metadata.families import read_families
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.consistency import describe_refusal, require_current_listings
@@ -79,9 +80,8 @@ def _record(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause]) -> N
 
 def _with_deletion_record(store: ObjectStore, deleted: Sequence[CommitKey]) -> set[CommitKey]:
     recorded: set[BackupId] = set()
-    volumes = sorted({(key.site, key.volume_id) for key in deleted})
-    for records in map_parallel(lambda volume: dict(read_deletion_records(store, *volume)), volumes):
-        recorded.update(*(record.deleted for record in records.values()))
+    for family in read_families(store, deleted[0].site, {key.volume_id for key in deleted}) if deleted else ():
+        recorded.update(*(record.deleted for record in family.records.values()))
     return {key for key in deleted if key.backup_id in recorded}
 
 
@@ -118,7 +118,7 @@ def delete_all(
             on_deleted(key.backup_id)
     if causes:
         _complete_all(store, causes, keys)
-    # The store is full. Each of these deletions may make room for the tombstone of the next.
+    # The store is full. Each of these deletions may free the space for the tombstone of the next.
     for key in refused:
         while not delete(store, *key.session, keys):
             pass
@@ -141,7 +141,7 @@ def _complete_all(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause]
         try:
             _record(store, causes)
         except StoreFull:
-            # The tombstones took the last space. Their backups are gone, so only their chunks can make room.
+            # The tombstones took the last space. Their backups are gone, so only their chunks can free any.
             _free_all(store, deleted, keys)
             _record(store, causes)
         else:

@@ -32,7 +32,7 @@ class LegacyDeletions:
 
     def among(self, volume: Volume, sessions: Iterable[BackupId]) -> set[BackupId]:
         """Return those of the sessions that version 0.1.0 has deleted or discarded."""
-        keys = (CommitKey(volume[0], each, volume[1]) for each in sessions)
+        keys = (self._inventory.key(volume, each) for each in sessions)
         return {key.backup_id for key in keys if self._inventory.is_deleted(key) and self._is_legacy(key.session)}
 
     def is_record_due(self, site: str, deleted: Set[BackupId]) -> bool:
@@ -52,7 +52,7 @@ class LegacyDeletions:
         known = self._inventory
         described = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
         unknown = {each.backup_id for each in known.sessions - described if each.site == volume[0]}
-        bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if (key.site, key.volume_id) == volume}
+        bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if known.family_of(key) == volume}
         return min(unknown | existing(volume, bare), default=None)
 
     def _is_legacy(self, session: SessionRef) -> bool:
@@ -67,10 +67,10 @@ def deletions_to_record(
     inactive: Iterable[BackupId],
 ) -> set[BackupId]:
     """Return the deletions whose record a repair must write now, because an `inactive` session needs it to commit."""
-    site, volume_id = volume
+    site = volume[0]
     legacy = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is None}
     legacy -= {key.backup_id for key in known.voided if key.site == site}
-    keys = (CommitKey(site, each, volume_id) for each in inactive if (site, each) not in known.tombs)
+    keys = (known.key(volume, each) for each in inactive if (site, each) not in known.tombs)
     return legacy if legacy and any(state.has_manifest(store, key) for key in keys) else set()
 
 

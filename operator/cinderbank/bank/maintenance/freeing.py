@@ -7,14 +7,15 @@ backups that are deleted together. Garbage collection frees whatever is left.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import accumulate, compress
+from itertools import accumulate, compress, islice
 
 from cinderbank.bank import layout
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance.references import ChunkReferences, ReferenceScanner
+from cinderbank.bank.maintenance.site_comparison import compare_with_site
 from cinderbank.bank.maintenance.sweep import PARALLEL_LISTINGS, PARALLEL_MARKERS, Sweeper, SweepPlan, SweepPlanner
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
@@ -29,7 +30,11 @@ MAX_BACKUPS_TO_READ = 512
 MAX_SESSIONS_TO_LIST = 32
 MAX_PARTS_TO_READ = 64
 """Limits the deletion of one backup to reading 256 MiB of index."""
-PARALLEL_VOLUMES = 4
+MAX_OTHER_BACKUPS = 128
+"""Limits the manifests of other families that the deletion of one backup reads (`bank.maintenance.site_comparison`)."""
+PARALLEL_SCANS = 16
+PARALLEL_SWEEPS = 6
+"""Fewer, because each may hold 32 MiB of index."""
 
 
 def free_space(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None) -> bool:
@@ -41,21 +46,27 @@ def free_space(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring |
     known = inventory.list_for_deletion(store, deleted)
     without_tombstone = {key for key in deleted if key.session not in known.tombs}
     known.tombs |= dict.fromkeys((key.session for key in without_tombstone), None)
-    by_volume: dict[Volume, list[CommitKey]] = {}
+    by_family: dict[Volume, list[CommitKey]] = {}
     for key in sorted(deleted):
-        by_volume.setdefault((key.site, key.volume_id), []).append(key)
-    remaining: dict[Volume, list[CommitKey]] = {volume: [] for volume in by_volume}
+        by_family.setdefault(known.family_of(key), []).append(key)
+    site = deleted[0].site
+    # A full store cannot wait for garbage collection, which would find no tombstone there.
+    if not without_tombstone and _has_many_other_backups(store, known, by_family, MAX_OTHER_BACKUPS * len(deleted)):
+        return True
+    remaining: dict[Volume, list[CommitKey]] = {volume: [] for volume in by_family}
     for key in sorted(known.parts):
         if key.session not in known.tombs:
-            remaining[key.site, key.volume_id].append(key)
+            remaining[known.family_of(key)].append(key)
     sweeper = Sweeper(store)
     sweeps = [
-        _VolumeSweep(store, keys, known, sweeper, volume, own, remaining[volume], without_tombstone)
-        for volume, own in by_volume.items()
+        _FamilySweep(store, keys, known, sweeper, volume, own, remaining[volume], without_tombstone)
+        for volume, own in by_family.items()
     ]
-    scans = zip(sweeps, map_parallel(_VolumeSweep.scan, sweeps, PARALLEL_VOLUMES), strict=True)
+    scans = zip(sweeps, map_parallel(_FamilySweep.scan, sweeps, PARALLEL_SCANS), strict=True)
     scanned = [(sweep, needs) for sweep, needs in scans if needs is not None]
-    finished = map_parallel(lambda each: each[0].run(each[1]), scanned, PARALLEL_VOLUMES)
+    tombstones = {session.backup_id for session in known.tombs}
+    compare_with_site(store, keys, known, site, [needs for _, needs in scanned], tombstones)
+    finished = map_parallel(lambda each: each[0].run(each[1]), scanned, PARALLEL_SWEEPS)
     if sweeper.refused:
         log.warning(
             "the store refused to delete %d objects (%s), such as %s; maintenance tries again",
@@ -66,9 +77,19 @@ def free_space(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring |
     return all(finished)
 
 
+def _has_many_other_backups(store: ObjectStore, known: BankInventory, families: Collection[Volume], most: int) -> bool:
+    """Return True if the site of these families has more than `most` backups outside of them."""
+    site, _ = next(iter(families))
+    # Only a committed backup has the second copy.
+    rows = store.list_keys(layout.second_copy(layout.folder(site, "seals")))
+    keys = filter(None, (layout.parse_commit_key(layout.first_copy(row.key)) for row in rows))
+    others = (key for key in keys if known.family_of(key) not in families)
+    return next(islice(others, most, None), None) is not None
+
+
 @dataclass(eq=False, repr=False)
-class _VolumeSweep:
-    """Frees the space of the backups that were deleted from one volume. Both lists are sorted."""
+class _FamilySweep:
+    """Frees the space of the backups that were deleted from one family. Both lists are sorted."""
 
     _store: ObjectStore
     _keys: Keyring | None
@@ -116,7 +137,7 @@ class _VolumeSweep:
         return False
 
     def run(self, needs: ChunkReferences) -> bool:
-        """Delete what is not needed. Return False if the plan had no room for all chunks."""
+        """Delete what is not needed. Return False if the plan was full, so that chunks remain."""
         most_chunks = BATCHES_PER_CALL * MAX_DELETE_KEYS * min(len(self._deleted), BATCHES_PER_CALL)
         planner = SweepPlanner(self._store, self._known, self._keys, most_chunks, counts_all=False)
         planner.add(self._volume, [key.backup_id for key in self._deleted], needs)
@@ -147,11 +168,11 @@ class _VolumeSweep:
 
     def _delete_spent_records(self, needs: ChunkReferences, plan: SweepPlan) -> None:
         """Delete the deletion records if no backup in their `over` has objects. Garbage collection checks long lists."""
-        site, volume_id = self._volume
-        records = self._known.rolls[self._volume]
+        site = self._volume[0]
+        records = self._known.rolls.get(self._volume, {})
         others = needs.over - {key.backup_id for key in self._deleted}
         # Another deleted backup that is pinned may have a manifest and no chunks.
-        if not records or plan.borrowed or any(CommitKey(site, it, volume_id) in self._known.parts for it in others):
+        if not records or plan.borrowed or any(self._known.key(self._volume, it) in self._known.parts for it in others):
             return
         prefixes = [layout.session_chunks_prefix(site, each) for each in sorted(needs.over | needs.undeleted)]
         if len(prefixes) > self._scaled(MAX_SESSIONS_TO_LIST):

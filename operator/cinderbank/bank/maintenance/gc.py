@@ -8,6 +8,7 @@ because another one is missing, so collectors need no lock, and may be killed or
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -20,14 +21,16 @@ from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, Tombston
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance import repair, stale_listings
 from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE
+from cinderbank.bank.maintenance.freeing import MAX_OTHER_BACKUPS
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
     ENDED_SESSION_RETENTION,
     ChunkReferences,
     ReferenceScanner,
 )
+from cinderbank.bank.maintenance.site_comparison import compare_with_site
 from cinderbank.bank.maintenance.stale_listings import SettlingScanner, may_be_unlisted
-from cinderbank.bank.maintenance.sweep import Sweeper, SweepPlan, SweepPlanner
+from cinderbank.bank.maintenance.sweep import GarbageReason, Sweeper, SweepPlan, SweepPlanner
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.deletion_records import read_deletion_records
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
@@ -80,7 +83,7 @@ class FreedSession:
 
 @dataclass(frozen=True, slots=True)
 class SkippedVolume:
-    """A volume of which nothing was deleted, because it is not known what its backups need."""
+    """A volume of which nothing was deleted, because it is not known what the backups of its family need."""
 
     site: str
     volume_id: str
@@ -185,7 +188,7 @@ class GarbageCollector:
                 known.intents.pop(session, None)
         planner = SweepPlanner(self._store, known, self._keys)
         scanned: dict[Volume, ChunkReferences] = {}
-        volumes, unknown = inventory.group_by_volume(self._store, known)
+        volumes, unknown = inventory.group_by_family(self._store, known)
         report.unknown_sessions = len(unknown)
         if self._has_stale_listings:
             stale_listings.confirm_tombstones(self._store, known, self._now)
@@ -193,16 +196,25 @@ class GarbageCollector:
         scanner = self._new_scanner(known)
         ordered = sorted(volumes.items())
         with closing(run_parallel((partial(scanner.needs, *each) for each in ordered), PARALLEL_VOLUME_SCANS)) as scans:
-            for (volume, sessions), found in zip(ordered, scans, strict=True):
-                self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
-                needs = scanned[volume] = found.result()
-                planner.add(volume, sessions, needs)
-                self._report_volume(volume, sessions, needs, known)
+            for (volume, _), found in zip(ordered, scans, strict=True):
+                self._progress(f"reading the manifests of volume {volume[1]}")
+                scanned[volume] = found.result()
+        self._compare_with_sites(known, scanned)
+        for volume, sessions in ordered:
+            self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
+            planner.add(volume, sessions, scanned[volume])
+            self._report_volume(volume, sessions, scanned[volume], known)
         self._report_plan(planner.plan)
         if not self._refuse_if_over_limit(planner.plan, known) and not rules.dry_run:
             self._require_recent_plan()
             self._sweep(known, planner.plan, scanned, stale)
             self._remove_tombstones(known)
+
+    def _compare_with_sites(self, known: BankInventory, scanned: dict[Volume, ChunkReferences]) -> None:
+        tombstones = stale_listings.settled_tombstones(known, self._now) if self._has_stale_listings else known.tombs
+        for site, volumes in groupby(sorted(scanned), key=lambda volume: volume[0]):
+            deleted = {session.backup_id for session in tombstones if session.site == site}
+            compare_with_site(self._store, self._keys, known, site, [scanned[each] for each in volumes], deleted)
 
     def _new_scanner(self, known: BankInventory) -> ReferenceScanner:
         def is_old(moment: datetime | None) -> bool:
@@ -354,9 +366,7 @@ class GarbageCollector:
 
     def _refuse_if_over_limit(self, plan: SweepPlan, known: BankInventory) -> bool:
         max_percent = self._rules.max_delete_percent
-        limited_chunks = plan.chunks_to_delete
-        if self._has_stale_listings:
-            limited_chunks -= stale_listings.count_deferred_chunks(plan, known)
+        limited_chunks = plan.chunks_to_delete - self._count_deferred_chunks(plan, known)
         if 100 * limited_chunks <= max_percent * plan.chunks_seen:
             return False
         self.report.refusal = JobFailed(
@@ -367,6 +377,17 @@ class GarbageCollector:
             retryable=False,
         )
         return True
+
+    def _count_deferred_chunks(self, plan: SweepPlan, known: BankInventory) -> int:
+        """Count the planned chunks that their own backup's deletion would have freed in a smaller site, or with current
+        listings. No share limits a deletion."""
+        backups = Counter(key.site for key in known.seals)
+        count = 0
+        for garbage in plan.deletable.values():
+            is_deferred = self._has_stale_listings or backups[garbage.key.site] > MAX_OTHER_BACKUPS
+            if is_deferred and garbage.why is GarbageReason.DELETED and garbage.key in known.parts:
+                count += len(garbage.chunks)
+        return count
 
     def _sweep(
         self, known: BankInventory, plan: SweepPlan, scanned: dict[Volume, ChunkReferences], stale: list[str]
@@ -417,21 +438,29 @@ class GarbageCollector:
         that are pinned or open, or whose deletion the store refused: their deletion records must be kept."""
 
         def clear(key: CommitKey) -> bool:
-            if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
+            if key.backup_id in known.pinned(known.family_of(key)) or known.is_open(key.session):
                 return False
             is_described = key in known.parts or key in known.seals
             if self._has_stale_listings and key.session in plan.borrowed:
                 # A renewed tombstone would not be settled any more. It is renewed when the last chunk is deleted.
                 return not is_described or sweeper.delete_description(key)
-            return sweeper.delete_metadata(key) if is_described else sweeper.renew_tomb(key)
+            return sweeper.delete_metadata(key) if is_described else sweeper.renew_tomb(self._with_own_volume(key))
 
-        over = (CommitKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
+        over = (known.key(volume, each) for volume, needs in freed.items() for each in sorted(needs.over))
         keys = [
             key
             for key in over
             if (key in known.parts or key.session in plan.deletable) and key.session not in unfinished
         ]
         return {key.session for key, cleared in zip(keys, map_parallel(clear, keys), strict=True) if not cleared}
+
+    def _with_own_volume(self, key: CommitKey) -> CommitKey:
+        """Correct the key of a backup of which only chunks are left. Its deletion record may be at a relative."""
+        with suppress(DataCorrupt):
+            tombstone = state.read_tombstone(self._store, *key.session)
+            if tombstone is not None and tombstone.volume_id is not None:
+                return CommitKey(*key.session, tombstone.volume_id)
+        return key
 
     def _update_deletion_records(
         self, known: BankInventory, volume: Volume, needs: ChunkReferences, kept: set[SessionRef]

@@ -1,10 +1,10 @@
-"""Decides which chunks of a volume may be deleted. Garbage collection, deletion and repair all use it.
+"""Decides which chunks of a family may be deleted. Garbage collection, deletion and repair all use it.
 
 A chunk is deleted only when existing objects prove that no backup needs it: see "Garbage collection" in
-docs/bank-format.md. When a backup is missing or unreadable, all chunks of its volume that it might need are kept.
+docs/bank-format.md. When a backup is missing or unreadable, all chunks of its family that it might need are kept.
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its position in the volume) in every
-backup that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one
+backup that uses it; packs and block hashes count as chunks. So all backups of a family are processed together, one
 *window* of numbers at a time. Memory holds one window: a bit for each number and attempt (128 KiB for 4 TiB of volume).
 """
 
@@ -21,7 +21,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import OTHER_BANK_REASON
 from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, entry_columns, referenced_objects
 from cinderbank.bank.format.index_parts import read_part_body
-from cinderbank.bank.format.manifest import PartRef
+from cinderbank.bank.format.manifest import Manifest, PartRef
 from cinderbank.bank.format.records import COMMIT_VOID, DeletionRecord, Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.lazy_numpy import np, npt
@@ -52,7 +52,11 @@ class LiveBackup:
     sessions: tuple[SessionRef, ...]
     hash_key: str | None
     is_sealed: bool
-    """False while it is being written, and when its commit record is lost or damaged."""
+    """False while it is being written, and when its commit record is lost, damaged or was not read."""
+
+    @classmethod
+    def of(cls, manifest: Manifest, *, is_committed: bool = False) -> LiveBackup:
+        return cls(manifest.key, manifest.geometry, manifest.parts, manifest.sessions, manifest.hash_key, is_committed)
 
 
 def mark_live_chunks(
@@ -151,6 +155,8 @@ is being copied may lack a commit record, and `repair` may have committed the ma
 class ChunkReferences:
     live: dict[BackupId, LiveBackup] = field(default_factory=dict)
     """Backups that are pinned or not deleted, and whose manifests can be read."""
+    others: list[LiveBackup] = field(default_factory=list)
+    """Further backups of the site that name a session in `over` (`bank.maintenance.site_comparison`)."""
     over: set[BackupId] = field(default_factory=set)
     """Deleted backups: their chunks may be deleted unless a live backup names them."""
     ended: set[BackupId] = field(default_factory=set)
@@ -175,7 +181,7 @@ class ChunkReferences:
 
 @dataclass(eq=False, repr=False)
 class ReferenceScanner:
-    """Decides which chunks the backups of a volume need. Several volumes may be scanned at once. `_is_old` decides
+    """Decides which chunks the backups of a family need. Several families may be scanned at once. `_is_old` decides
     whether a commit record or tombstone is old enough to act on. `_deleting` are backups that the caller is deleting,
     with or without a tombstone. With `finishes`, the missing record of an interrupted deletion is written."""
 
@@ -191,7 +197,7 @@ class ReferenceScanner:
         self._legacy = LegacyDeletions(self._store, self._inventory, self._is_old)
 
     def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> ChunkReferences:
-        """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
+        """Classify the sessions of a family. `sessions` are those that have stored objects. Raises Unsupported for an
         object of a newer version, InvalidSpec for one whose key is missing here."""
         return self._scan(volume, set(sessions), list(self._inventory.rolls.get(volume, {}).values()))
 
@@ -215,7 +221,7 @@ class ReferenceScanner:
         unneeded = (waiting | refs.ended | deleted_members) - pinned - also_needed
         errors = self._read_manifests(volume, relevant - unneeded, refs)
         for session in sorted(stored - waiting - refs.ended):
-            self._classify_session(CommitKey(volume[0], session, volume[1]), refs)
+            self._classify_session(self._inventory.key(volume, session), refs)
 
         pin_error = "; ".join(errors[each] for each in sorted(pinned & errors.keys())) or self._unreadable_pin_reason()
         if pin_error:
@@ -252,19 +258,19 @@ class ReferenceScanner:
 
         members = _union(record.live for record in stored_records)
         refs.unrolled = self._legacy.among(volume, ((stored - recorded) | members) - self._deleting)
-        if refs.unrolled and (legacy := self._make_legacy_record(volume, refs.unrolled, reasons)) is not None:
-            records.append(legacy)
+        if refs.unrolled:
+            records += self._make_legacy_records(volume, refs.unrolled, reasons)
 
         waiting = stored & (recorded | refs.unrolled)
         if unrecorded := {each for each in stored & self._deleting if each not in waiting}:
             # A full store had no space for their record.
             waiting |= unrecorded
             try:
-                records.append(self._make_record(volume, unrecorded))
+                records += self._make_records(volume, unrecorded)
             except Conflict as error:
                 reasons.append(error.message)
         for session in sorted(stored - waiting):
-            key = CommitKey(volume[0], session, volume[1])
+            key = self._inventory.key(volume, session)
             if not self._inventory.is_deleted(key):
                 continue
             if self._was_discarded(key):
@@ -273,21 +279,19 @@ class ReferenceScanner:
                 continue
             # Its deletion is running or was interrupted, or its record is lost.
             waiting.add(session)
-            record = self._record_for_deletion(key, reasons)
-            if record is not None:
-                records.append(record)
+            records += self._records_for_deletion(volume, key, reasons)
         return records, waiting
 
     def _existing_backups(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
         """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
-        keys = (CommitKey(volume[0], each, volume[1]) for each in sorted(sessions - self._deleting))
+        keys = (self._inventory.key(volume, each) for each in sorted(sessions - self._deleting))
         tombstones = self._inventory.tombs
         return {key.backup_id for key in keys if key.session not in tombstones and state.exists(self._store, key)}
 
     def _read_manifests(self, volume: Volume, ids: Iterable[BackupId], refs: ChunkReferences) -> dict[BackupId, str]:
         """Fill `refs.live` from the manifests. Return the error message of each unreadable manifest."""
         errors: dict[BackupId, str] = {}
-        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(ids)]
+        keys = [self._inventory.key(volume, each) for each in sorted(ids)]
         for key, read in zip(keys, map_parallel(self._read_manifest, keys), strict=True):
             if isinstance(read, str):
                 errors[key.backup_id] = read
@@ -309,12 +313,9 @@ class ReferenceScanner:
         except InvalidSpec as error:
             if error.reason != OTHER_BANK_REASON:
                 raise
-            # No key can ever decrypt it in this bank. It needs chunks of its own volume only.
+            # No key can ever decrypt it in this bank. It needs chunks of its own family only.
             return error.message
-        if read is None:
-            return None
-        it = read[0]
-        return LiveBackup(key, it.geometry, it.parts, it.sessions, it.hash_key, is_sealed=digest is not None)
+        return None if read is None else LiveBackup.of(read[0], is_committed=digest is not None)
 
     def _was_discarded(self, key: CommitKey) -> bool:
         tombstone = self._read_tombstone(key)
@@ -332,42 +333,41 @@ class ReferenceScanner:
             return state.read_tombstone(self._store, *key.session)
         return None
 
-    def _record_for_deletion(self, key: CommitKey, reasons: list[str]) -> DeletionRecord | None:
-        """Return a deletion record for a deletion that has written none. Return None, and append to `reasons`, if
+    def _records_for_deletion(self, volume: Volume, key: CommitKey, reasons: list[str]) -> list[DeletionRecord]:
+        """Return a deletion record for a deletion that has written none. Return none, and append to `reasons`, if
         another process may still be running that deletion, or has written a record that is missing here."""
-        volume = key.site, key.volume_id
+        tombstone = self._read_tombstone(key)
+        put_at = self._inventory.tombs.get(key.session)
+        if tombstone is None or tombstone.cause in (None, TombstoneCause.DELETED):
+            reasons.append(_lost_record_message((key.site, key.volume_id), key.backup_id))
+            return []
+        # In a bank that is being copied, the other objects of the deletion may arrive later.
+        if tombstone.cause is TombstoneCause.DELETING and not self._is_old(put_at):
+            reasons.append(
+                f"backup {key.backup_id} of site {key.site} is being deleted; if that was interrupted, complete it"
+                f" with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
+            )
+            return []
         try:
-            tombstone = self._read_tombstone(key)
-            put_at = self._inventory.tombs.get(key.session)
-            if tombstone is None or tombstone.cause in (None, TombstoneCause.DELETED):
-                reasons.append(_lost_record_message(volume, key.backup_id))
-                return None
-            # In a bank that is being copied, the other objects of the deletion may arrive later.
-            if tombstone.cause is TombstoneCause.DELETING and not self._is_old(put_at):
-                reasons.append(
-                    f"backup {key.backup_id} of site {key.site} is being deleted; if that was interrupted, complete it"
-                    f" with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
-                )
-                return None
-            return self._make_record(volume, {key.backup_id})
+            return self._make_records(volume, {key.backup_id})
         except Conflict as error:
             reasons.append(error.message)
-            return None
+            return []
 
-    def _make_record(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
-        """Build one deletion record for these backups, and try to store it if `finishes` is set. Raises Conflict."""
-        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(deleted)]
+    def _make_records(self, volume: Volume, deleted: Set[BackupId]) -> list[DeletionRecord]:
+        """Build the deletion record for these backups, and try to store it if `finishes` is set. There are several if a
+        link was lost since the bank was listed. Raises Conflict."""
+        keys = [self._inventory.key(volume, each) for each in sorted(deleted)]
         if self.finishes:
             try:
-                (written,) = write_deletion_records(self._store, keys, marked=keys[:1])
-                self._inventory.rolls.setdefault(volume, {})[written.name] = written.record
-                return written.record
+                written = write_deletion_records(self._store, keys, marked=keys[:1])
+                self._inventory.rolls.setdefault(volume, {}).update((each.name, each.record) for each in written)
+                return [each.record for each in written]
             except (StoreFull, Forbidden) as error:
                 log.info("a deletion record could not be written: %s", error.message)
-        (draft,) = draft_deletion_records(self._store, keys)
-        return draft.record
+        return [each.record for each in draft_deletion_records(self._store, keys)]
 
-    def _make_legacy_record(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
+    def _make_legacy_records(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> list[DeletionRecord]:
         """Return a record for `LegacyDeletions`. While it might omit a backup, append to `reasons` instead."""
         if not self._legacy.is_record_due(volume[0], deleted):
             reasons.append(RECORD_NOT_DUE)
@@ -375,10 +375,10 @@ class ReferenceScanner:
             reasons.append(_lost_backup_message(volume, stray))
         else:
             try:
-                return self._make_record(volume, deleted)
+                return self._make_records(volume, deleted)
             except Conflict as error:
                 reasons.append(error.message)
-        return None
+        return []
 
     def _classify_session(self, key: CommitKey, refs: ChunkReferences) -> None:
         """Add a session that was not deleted to `refs.committed` or `refs.ended` if its commit record is old."""
@@ -410,7 +410,7 @@ class ReferenceScanner:
     ) -> str:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
-            key = CommitKey(volume[0], session, volume[1])
+            key = self._inventory.key(volume, session)
             if self._inventory.is_deleted(key):
                 if self._was_discarded(key):
                     continue

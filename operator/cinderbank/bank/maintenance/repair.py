@@ -1,6 +1,6 @@
 """Finds lost or damaged objects other than chunks, and repairs them from what remains.
 
-It rewrites copies, commit records, tombstones and deletion records; for the last, the caller asserts that the bank is
+It rewrites copies, links, commit records, tombstones and deletion records; for the last, the caller asserts that the bank is
 complete. It deletes no backup or chunk. Idempotent, and safe during backups, restores, deletions and garbage
 collection.
 """
@@ -35,12 +35,15 @@ from cinderbank.bank.format.records import (
     CommitRecord,
     DeletionRecord,
     Fields,
+    Link,
     Tombstone,
     TombstoneCause,
+    parse_record_or_link,
 )
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.lazy_numpy import np
 from cinderbank.bank.maintenance.first_format import deletions_to_record, describe_voided
+from cinderbank.bank.maintenance.lost_links import SharedSessions
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
     ENDED_SESSION_RETENTION,
@@ -53,7 +56,8 @@ from cinderbank.bank.maintenance.references import (
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Damage, DamageReport
-from cinderbank.bank.metadata.deletion_records import draft_deletion_records, read_record, write_deletion_records
+from cinderbank.bank.metadata.deletion_records import draft_deletion_records, write_deletion_records
+from cinderbank.bank.metadata.families import read_record, write_link
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, StoredCommit
@@ -82,6 +86,8 @@ class DefectKind(StrEnum):
     """A backup is complete, but its commit record is lost."""
     ROLL = "RollLost"
     """A deletion record is lost, so the deleted backup's chunks are kept: it is unknown who may need them."""
+    LINK = "LinkLost"
+    """A backup reuses chunks of a volume that is not linked with its own. Earlier releases would not notice that."""
     MARK = "MarkDamaged"
     """An intent or a tombstone cannot be read."""
     MANIFEST = "ManifestLost"
@@ -133,6 +139,8 @@ class CopyComparer:
     """The valid commit records that were read."""
     described: set[CommitKey] = field(default_factory=set, init=False)
     """With `reads_all`: the backups that have an intact copy of their committed manifest."""
+    on_manifest: Callable[[CommitKey, bytes], None] = lambda key, body: None
+    """Called, from any thread, with each intact copy of a committed manifest that was read."""
     _read: tuple[CommitKey, Manifest] | None = field(default=None, init=False)
     """The manifest that was read last: the objects of one backup are listed together."""
 
@@ -217,7 +225,7 @@ class CopyComparer:
 
     def _compare_deletion_record(self, name: str, _: CopySizes) -> Iterator[Defect]:
         if layout.parse_deletion_record(name) is not None:
-            yield from self._compare(name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
+            yield from self._compare(name, MAX_DELETION_RECORD_BYTES, partial(parse_record_or_link, where=name))
 
     def _compare_report(self, name: str, _: CopySizes) -> Iterator[Defect]:
         if layout.parse_scrub(name) is not None:
@@ -236,6 +244,7 @@ class CopyComparer:
         def parse(body: bytes) -> None:
             _require_digest(name, commit.seal.manifest_digest, body)
             self.described.add(commit.key)
+            self.on_manifest(commit.key, body)
 
         yield from self._compare(name, MAX_MANIFEST_BYTES, parse, commit.key)
 
@@ -387,6 +396,7 @@ class Repair:
     """The Object Lock for the backups that the repair commits."""
     _known: BankInventory = field(default_factory=BankInventory, init=False)
     _tombs: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
+    _new_links: list[Link] = field(default_factory=list, init=False)
 
     def run(self) -> Iterator[Defect]:
         """Yield each defect, after repairing it if possible and `mends` is set. Errors of the store propagate."""
@@ -396,7 +406,8 @@ class Repair:
             yield Defect(DefectKind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
 
     def _run(self) -> Iterator[Defect]:
-        comparer = CopyComparer(self._store, self._keys, mends=self.mends, reads_all=True)
+        shared = SharedSessions(self._store, self._keys)
+        comparer = CopyComparer(self._store, self._keys, mends=self.mends, reads_all=True, on_manifest=shared.note)
         yield from comparer.of_bank()
         for site in state.list_sites(self._store):
             yield from comparer.of_site(site)
@@ -404,13 +415,18 @@ class Repair:
             # Read again, as the backup may have been completed after its objects were listed.
             if not comparer.is_described(key) and not state.has_tombstone(self._store, *key.session):
                 yield self._lost_manifest_defect(key)
-        yield from self._check_sessions(comparer.sealed.keys())
+        yield from self._check_sessions(comparer.sealed.keys(), shared)
 
-    def _check_sessions(self, committed: Set[CommitKey]) -> Iterator[Defect]:
+    def _check_sessions(self, committed: Set[CommitKey], shared: SharedSessions) -> Iterator[Defect]:
         """Find all defects other than lost copies. The backups in `committed` have valid commit records."""
         self._known = known = inventory.list_bank(self._store)
-        volumes, unknown = inventory.group_by_volume(self._store, known)
+        volumes, unknown = inventory.group_by_family(self._store, known)
         yield from self._read_tombstones(volumes)
+        # This comes first, because all other repairs work on whole families.
+        yield from self._check_links(shared, volumes)
+        if self._new_links:
+            self._known = known = inventory.list_bank(self._store)
+            volumes, unknown = inventory.group_by_family(self._store, known)
         scanner = ReferenceScanner(
             self._store, known, self._keys, lambda at: is_older(at, ENDED_SESSION_RETENTION, self._now)
         )
@@ -419,7 +435,7 @@ class Repair:
             inactive = [
                 each
                 for each in sorted(sessions)
-                if (volume[0], each) not in alive and CommitKey(volume[0], each, volume[1]) not in committed
+                if (volume[0], each) not in alive and known.key(volume, each) not in committed
             ]
             yield from self._check_volume(volume, sessions, inactive, scanner)
         for key in sorted(known.voided):
@@ -430,12 +446,25 @@ class Repair:
             if ref not in alive:
                 yield self._unknown_session_defect(*ref)
 
+    def _check_links(self, shared: SharedSessions, families: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
+        """Find the links that manifests need and that are lost; with `mends`, write them."""
+        for link, backup in shared.find_lost_links(self._known, families, self._now):
+            if self.mends:
+                write_link(self._store, link)
+                self._new_links.append(link)
+            problem = (
+                f"backup {backup.backup_id} of volume {link.volume_id} at site {link.site} reuses chunks of volume"
+                f" {link.linked}, but the link between the two is missing. Delete nothing with version 0.6.0 or earlier"
+                f" until {REPAIR} has written it again"
+            )
+            yield Defect(DefectKind.LINK, link.key, problem, backup)
+
     def _find_vanished_backups(self) -> Iterator[Defect]:
         """Find backups of which only an entry in a deletion record remains. Garbage collection waits for them."""
         known = self._known
         for (site, volume_id), records in sorted(known.rolls.items()):
             for session in sorted({each for record in records.values() for each in record.live}):
-                key = CommitKey(site, session, volume_id)
+                key = known.key((site, volume_id), session)
                 if key in known.seals or any(
                     key.session in each for each in (known.sessions, known.tombs, known.intents)
                 ):
@@ -473,8 +502,9 @@ class Repair:
         refs = sorted(self._known.tombs.keys() & self._known.sessions)
         for ref, found in zip(refs, map_parallel(read, refs), strict=True):
             if isinstance(found, DataCorrupt):
+                volume_id = self._known.volume_ids.get(ref) or volume_of.get(ref)
                 # Treat it as a deleted backup: if its deletion record is missing, that is written again later.
-                tombstone = self._tombs[ref] = Tombstone(volume_of.get(ref), TombstoneCause.DELETED)
+                tombstone = self._tombs[ref] = Tombstone(volume_id, TombstoneCause.DELETED)
                 if self.mends:
                     self._store.put(layout.tombstone(*ref), tombstone.dump())
                 yield Defect(DefectKind.MARK, layout.tombstone(*ref), f"{found.message}; {REPAIR} writes it again")
@@ -485,13 +515,14 @@ class Repair:
         self, volume: Volume, sessions: set[BackupId], inactive: list[BackupId], scanner: ReferenceScanner
     ) -> Iterator[Defect]:
         """Check a volume's deletion records, and its `inactive` sessions: uncommitted, with no recent heartbeat."""
-        site, volume_id = volume
+        site = volume[0]
         needs: ChunkReferences | None = None
         # This comes first, because uncommitted backups are checked against the deletion records.
         yield from self._check_deletion_records(volume, sessions - self._deleted_backups(volume), inactive)
+        yield from self._renew_deletion_record(volume, sessions)
         deleted = self._deleted_backups(volume)
         for session in inactive:
-            key = CommitKey(site, session, volume_id)
+            key = self._known.key(volume, session)
             if session in deleted or SessionRef(site, session) in self._known.tombs:
                 continue
             if self._has_unlisted_marker(key):
@@ -509,7 +540,7 @@ class Repair:
                 problem = (
                     f"backup {session} of site {site} has no commit record, and cannot be checked: {error.message}"
                 )
-                name = layout.manifest(site, session, volume_id)
+                name = layout.manifest(*key)
                 yield Defect(DefectKind.UNCHECKED, name, problem, key, mendable=False)
                 continue
             defect = self._check_uncommitted(key, needs)
@@ -591,12 +622,12 @@ class Repair:
 
     def _unsafe_reuse_reason(self, key: CommitKey, manifest: Manifest, needs: ChunkReferences) -> str:
         """Return why garbage collection may delete chunks that the backup reuses; empty if it may not."""
-        volume = (key.site, key.volume_id)
+        volume = self._known.family_of(key)
         bases = {session.backup_id for session in manifest.sessions[1:]}
         records = self._known.rolls.get(volume, {}).values()
         deleted: set[BackupId] = set().union(*(record.over for record in records))
         for base in sorted(bases - deleted):
-            base_key = CommitKey(key.site, base, key.volume_id)
+            base_key = self._known.key(volume, base)
             if self._known.is_deleted(base_key):
                 return f"backup {base}, whose chunks it reuses, was just deleted; run the repair again"
         if not bases & deleted:
@@ -653,36 +684,67 @@ class Repair:
     ) -> Iterator[Defect]:
         """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
         left to garbage collection, unless `deletions_to_record` requires it now."""
-        site, volume_id = volume
+        site = volume[0]
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}
         if self._store.has_stale_listings() and any(self._has_own_record(volume, each) for each in sorted(lost)):
             return  # that record is only unlisted, and it has replaced the earlier ones
         lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
-        if not lost:
+        if lost:
+            yield self._write_deletion_record(volume, lost, "is missing")
+
+    def _renew_deletion_record(self, volume: Volume, sessions: set[BackupId]) -> Iterator[Defect]:
+        """Find deletion records that the deletions of a family did not keep current while one of its links was lost;
+        with `mends`, replace them. Garbage collection does that by itself where listings can be stale."""
+        if self._store.has_stale_listings():
             return
-        session = min(lost)
+        # The records from the time without the link omit the backups beyond it.
+        was_split = any(self._known.family(link.site, link.volume_id) == volume for link in self._new_links)
+        covered: set[BackupId] = set()
+        outdated: set[BackupId] = set()
+        for name, record in self._known.rolls.get(volume, {}).items():
+            is_outdated = was_split or self._lists_deleted_backup(volume, name, record)
+            (outdated if is_outdated else covered).update(record.deleted)
+        deleted = {each for each in (outdated - covered) & sessions if SessionRef(volume[0], each) in self._tombs}
+        if deleted:
+            yield self._write_deletion_record(volume, deleted, "is out of date")
+
+    def _lists_deleted_backup(self, volume: Volume, name: str, record: DeletionRecord) -> bool:
+        """Return True if a member of `live` was deleted, and that deletion has ended without replacing this record."""
+        for member in sorted(record.live):
+            if SessionRef(volume[0], member) not in self._known.tombs:
+                continue
+            with suppress(DataCorrupt):
+                tombstone = state.read_tombstone(self._store, volume[0], member)
+                if tombstone is not None and tombstone.cause is TombstoneCause.DELETED:
+                    return read_record(self._store, name) == record
+        return False
+
+    def _write_deletion_record(self, volume: Volume, deleted: Set[BackupId], condition: str) -> Defect:
+        """Return the defect that these backups lack a usable deletion record; with `mends`, write it first."""
+        keys = [self._known.key(volume, each) for each in sorted(deleted)]
+        site, session, volume_id = keys[0]
         name = layout.deletion_record(site, session, volume_id)
-        keys = [CommitKey(site, each, volume_id) for each in sorted(lost)]
+        # A tombstone that is marked already may name its own volume, where the key has only that of the family.
+        is_marked = self._tombs[keys[0].session].cause is TombstoneCause.DELETED
         try:
             if self.mends:
-                (draft,) = write_deletion_records(self._store, keys, marked=keys[:1])
+                drafts = write_deletion_records(self._store, keys, marked=[] if is_marked else keys[:1])
             else:
-                (draft,) = draft_deletion_records(self._store, keys)
+                drafts = draft_deletion_records(self._store, keys)
         except Conflict as error:
-            yield Defect(DefectKind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
-            return
-        self._known.rolls.setdefault(volume, {})[name] = draft.record
-        yield Defect(
+            return Defect(DefectKind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
+        self._known.rolls.setdefault(volume, {}).update((each.name, each.record) for each in drafts)
+        return Defect(
             DefectKind.ROLL,
             name,
             f"backup {session} of volume {volume_id} at site {site} was deleted, and its deletion record, the list of"
-            " backups that may need its chunks, is missing, so none of them is deleted; if the bank is complete (it"
+            f" backups that may need its chunks, {condition}, so none of them is deleted; if the bank is complete (it"
             f" is not being copied), {REPAIR} writes it again",
         )
 
     def _has_own_record(self, volume: Volume, deleted: BackupId) -> bool:
-        name = layout.deletion_record(volume[0], deleted, volume[1])
+        name = layout.deletion_record(*self._known.key(volume, deleted))
         return name not in self._known.rolls.get(volume, {}) and read_record(self._store, name) is not None
 
     def _check_reader_intents(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:

@@ -16,7 +16,6 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import DeletionRecord
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance.references import ChunkReferences, ReferenceScanner
-from cinderbank.bank.maintenance.sweep import GarbageReason, SweepPlan
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row, is_settled_or_absent
@@ -41,7 +40,7 @@ def confirm_tombstones(store: ObjectStore, known: BankInventory, now: datetime) 
         except DataCorrupt:
             return ListingRow(row.key)  # it exists, but its age is unknown
 
-    sessions = sorted(each for each, put_at in known.tombs.items() if is_older(put_at, SETTLING_TIME, now))
+    sessions = sorted(settled_tombstones(known, now))
     for session, row in zip(sessions, map_parallel(confirm, sessions), strict=True):
         if row is None:
             # The deletion was undone, so this may be a backup again.
@@ -53,7 +52,7 @@ def confirm_tombstones(store: ObjectStore, known: BankInventory, now: datetime) 
 def add_unlisted_sessions(known: BankInventory, volumes: dict[Volume, set[BackupId]]) -> None:
     """Add to `volumes` what only an intent or a deletion record shows, so that it is read and kept (S2)."""
     for key in known.writers():
-        volumes.setdefault((key.site, key.volume_id), set()).add(key.backup_id)
+        volumes.setdefault(known.family_of(key), set()).add(key.backup_id)
     for volume in known.rolls:
         volumes.setdefault(volume, set())
 
@@ -62,15 +61,13 @@ def find_lost_tombstones(
     store: ObjectStore, known: BankInventory, volume: Volume, needs: ChunkReferences
 ) -> list[CommitKey]:
     """Return the deleted backups that have no tombstone. Without a new one, their deletion would never be settled."""
-    keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(needs.deferred)]
+    keys = [known.key(volume, each) for each in sorted(needs.deferred)]
     unlisted = [key for key in keys if key.session not in known.tombs]
     return [key for key in unlisted if not state.has_tombstone(store, *key.session)]
 
 
-def count_deferred_chunks(plan: SweepPlan, known: BankInventory) -> int:
-    """Count the planned chunks that their own backup's deletion frees on other stores, where no share limits that."""
-    deleted = (each for each in plan.deletable.values() if each.why is GarbageReason.DELETED)
-    return sum(len(each.chunks) for each in deleted if each.key in known.parts)
+def settled_tombstones(known: BankInventory, now: datetime) -> set[SessionRef]:
+    return {session for session, put_at in known.tombs.items() if is_older(put_at, SETTLING_TIME, now)}
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -124,7 +121,7 @@ class SettlingScanner(ReferenceScanner):
         recent: set[BackupId] = set()
         # The record counts too, because it may be listed while the tombstone is not.
         for backup_id in sorted(with_tombstone | record.over):
-            key = CommitKey(volume[0], backup_id, volume[1])
+            key = self._inventory.key(volume, backup_id)
             if is_older(self._inventory.tombs.get(key.session), SETTLING_TIME, self.now):
                 continue
             # A discarded session never was a backup, so it never was a base.
@@ -135,9 +132,9 @@ class SettlingScanner(ReferenceScanner):
     def _running_backups(self, volume: Volume) -> set[BackupId]:
         running: set[BackupId] = set()
         for (site, session), intent in self._inventory.intents.items():
-            if intent is not None and (site, intent.volume_id) == volume:
+            if intent and intent.volume_id and self._inventory.family(site, intent.volume_id) == volume:
                 running.add(BackupId(session))
         return self._without_deleted(volume, running)
 
     def _without_deleted(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
-        return {each for each in sessions if not self._inventory.is_deleted(CommitKey(volume[0], each, volume[1]))}
+        return {each for each in sessions if not self._inventory.is_deleted(self._inventory.key(volume, each))}

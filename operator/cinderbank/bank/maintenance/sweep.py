@@ -92,9 +92,9 @@ class SweepPlanner:
     """Guards `plan`: the sessions of a volume are listed in parallel."""
 
     def add(self, volume: Volume, sessions: Iterable[BackupId], needs: ChunkReferences) -> None:
-        """Add one volume to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
-        index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
-        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(sessions)]
+        """Add one family to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
+        index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this family."""
+        keys = [self._inventory.key(volume, each) for each in sorted(sessions)]
         before, freeable = self.plan.chunks_to_delete, needs.freeable
         is_candidate = map_parallel(partial(self._plan_without_index, needs, freeable), keys, PARALLEL_LISTINGS)
         try:
@@ -129,7 +129,7 @@ class SweepPlanner:
         """Plan to delete those chunks of these sessions that no index of a live backup names."""
         # Only a backup whose manifest names one of these sessions can need its chunks.
         sessions = {key.session for key in keys}
-        backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
+        backups = [each for each in (*needs.live.values(), *needs.others) if not sessions.isdisjoint(each.sessions)]
         count = max((backup.geometry.object_count for backup in backups), default=0)
         for start in range(0, max(count, 1), WINDOW_CHUNKS):
             window = range(start, min(start + WINDOW_CHUNKS, count))

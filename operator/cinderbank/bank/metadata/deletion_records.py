@@ -1,34 +1,32 @@
 """Reads and writes deletion records (rules D2 and D3 in docs/bank-format.md).
 
-A missing backup may be lost, or not copied yet, and still need shared chunks. So a deletion records the volume's
+A missing backup may be lost, or not copied yet, and still need shared chunks. So a deletion records the family's
 remaining backups (`live`) and the deleted ones (`over`). Garbage collection deletes chunks of `over` only if it finds
-all of `live` (proof: docs/adr/0015). An old or rewritten record is safe: less is then deleted.
+all of `live` (proof: docs/adr/0015 and 0085). An old or rewritten record is safe: less is then deleted.
 
 Each listing must end before the next starts, because a concurrent writer deletes its intent only after writing its
-manifest. The volumes of one site share the listings of tombstones and intents.
+manifest. The families of one site share the listings of tombstones and intents.
 """
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import dataclass
 from functools import partial
 from itertools import compress
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import MAX_DELETION_RECORD_BYTES, DeletionRecord, Tombstone, TombstoneCause
+from cinderbank.bank.format.records import MAX_DELETION_RECORD_IDS, DeletionRecord, Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.families import Family, read_all_families, read_families, read_family, read_record
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
-log = logging.getLogger(__name__)
-
 MAX_RECORD_ATTEMPTS = 5
-"""How often the listings are repeated because another backup of the volume was deleted in the meantime."""
+"""How often the listings are repeated because another backup of the family was deleted in the meantime."""
 PARALLEL_REQUESTS = 32
 
 
@@ -53,8 +51,8 @@ class _Survey:
 
 
 def draft_deletion_records(store: ObjectStore, deleted: Sequence[CommitKey]) -> list[Draft]:
-    """Build one record for each volume of these backups of one site. Each must have a tombstone, or no commit record
-    any more. Raises Conflict if backups of these volumes keep being deleted."""
+    """Build one record for each family of these backups of one site. Each must have a tombstone, or no commit record
+    any more. Raises Conflict if backups of these families keep being deleted, or if a record would be too long."""
     return _survey(store, deleted).drafts
 
 
@@ -91,21 +89,26 @@ def _survey(store: ObjectStore, deleted: Sequence[CommitKey]) -> _Survey:
 def _survey_once(store: ObjectStore, deleted: Sequence[CommitKey]) -> _Survey:
     site = deleted[0].site
     by_volume: dict[VolumeId, list[CommitKey]] = {}
-    for key in sorted(deleted):
+    for key in deleted:
         by_volume.setdefault(key.volume_id, []).append(key)
-    older = map_parallel(lambda each: dict(read_deletion_records(store, site, each)), by_volume, PARALLEL_REQUESTS)
     listed = (backup_id for backup_id, _ in state.list_tombstones(store, site))
     tombstones = frozenset(listed).union(key.backup_id for key in deleted)
+    # After the tombstones: a session whose link is written later takes none of their backups as its base.
+    families = read_families(store, site, by_volume)
     running = _running_sessions(store, site)
+    volumes = sorted(set[VolumeId]().union(*(family.volumes for family in families)))
+    listings = map_parallel(partial(state.sessions_of_volume, store, site), volumes, PARALLEL_REQUESTS)
+    stored = dict(zip(volumes, listings, strict=True))
 
-    def draft(volume: tuple[VolumeId, dict[str, DeletionRecord]]) -> Draft:
-        volume_id, records = volume
-        sessions = state.sessions_of_volume(store, site, volume_id)
-        sessions.update(running.get(volume_id, ()), running.get(None, ()))
-        return _draft(store, by_volume[volume_id], records, sessions, tombstones)
+    def draft(family: Family) -> Draft:
+        own: list[CommitKey] = []
+        sessions = set(running.get(None, ()))
+        for volume_id in family.volumes:
+            own += by_volume.get(volume_id, ())
+            sessions.update(stored[volume_id], running.get(volume_id, ()))
+        return _draft(store, sorted(own), family.records, sessions, tombstones)
 
-    drafts = map_parallel(draft, zip(by_volume, older, strict=True), PARALLEL_REQUESTS)
-    return _Survey(site, frozenset(by_volume), tombstones, drafts)
+    return _Survey(site, frozenset(volumes), tombstones, map_parallel(draft, families))
 
 
 def _draft(
@@ -125,6 +128,12 @@ def _draft(
         gone |= _with_tombstone(store, deleted[0].site, members - gone)
     over = {key.backup_id for key in deleted}.union(sessions & gone, *(each.over for each in older.values()))
     record = DeletionRecord(live=frozenset(members - gone), over=frozenset(over))
+    if (count := max(len(record.live), len(record.over))) > MAX_DELETION_RECORD_IDS:
+        # Nobody could read it, and it would replace the records that can be read.
+        raise Conflict(
+            f"volume {deleted[0].volume_id} and its relatives have {count} backups, but a deletion record can list only"
+            f" {MAX_DELETION_RECORD_IDS}; no space of them is freed until more of them are deleted"
+        )
     return Draft(layout.deletion_record(*deleted[0]), record, frozenset(older))
 
 
@@ -166,20 +175,12 @@ def _concurrent_deletion_error(volume_id: VolumeId) -> Conflict:
 def read_deletion_records(
     store: ObjectStore, site: str, volume_id: VolumeId | None = None
 ) -> Iterator[tuple[str, DeletionRecord]]:
-    """Yield the deletion records of a volume or site by key. Skipping unreadable ones is safe: less is deleted."""
-    names = redundancy.list_names(store, layout.deletion_records_prefix(site, volume_id))
-    return _read_records(store, sorted(filter(layout.parse_deletion_record, names)))
+    """Yield the readable deletion records of a volume's family, or of a site, by key."""
+    for family in read_all_families(store, site) if volume_id is None else [read_family(store, site, volume_id)]:
+        yield from family.records.items()
 
 
 def _read_records(store: ObjectStore, names: Collection[str]) -> Iterator[tuple[str, DeletionRecord]]:
     for name, record in zip(names, map_parallel(partial(read_record, store), names), strict=True):
         if record is not None:
             yield name, record
-
-
-def read_record(store: ObjectStore, name: str) -> DeletionRecord | None:
-    try:
-        return redundancy.read(store, name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
-    except DataCorrupt as error:
-        log.warning("a deletion record cannot be read, so the chunks that it covers are kept: %s", error.message)
-        return None

@@ -14,10 +14,11 @@ from functools import partial
 from itertools import compress
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import DeletionRecord, SessionIntent, Tombstone
+from cinderbank.bank.format.records import BaseRef, DeletionRecord, SessionIntent, Tombstone
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.deletion_records import PARALLEL_REQUESTS, read_deletion_records
+from cinderbank.bank.metadata.deletion_records import PARALLEL_REQUESTS
+from cinderbank.bank.metadata.families import Family, read_all_families, read_families
 from cinderbank.bank.metadata.first_format import is_voided
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ListingRow, ObjectStore, map_parallel
@@ -25,7 +26,7 @@ from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
 Volume = tuple[str, VolumeId]
-"""A volume at one site. Only its own backups share chunks."""
+"""A volume at one site. Where backups are grouped, the volume with the least ID stands for its whole family."""
 
 
 @dataclass(slots=True)
@@ -33,7 +34,7 @@ class BankInventory:
     """The objects of a bank. Memory: some hundred bytes for each backup, tombstone and index part; none for chunks."""
 
     rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
-    """The deletion records of each volume, by object key."""
+    """The deletion records of each family, by object key."""
     sessions: set[SessionRef] = field(default_factory=set)
     """Sessions with chunks, a journal, a manifest, index parts or stamps."""
     parts: dict[CommitKey, list[tuple[int, int]]] = field(default_factory=dict)
@@ -53,6 +54,46 @@ class BankInventory:
     """The keys of the stamps of each session."""
     closed: set[CommitKey] = field(default_factory=set)
     """Sessions with a closed intent. These are not in `intents`."""
+    families: dict[Volume, Volume] = field(default_factory=dict)
+    """For each linked volume, the one that stands for its family."""
+    volume_ids: dict[SessionRef, VolumeId] = field(default_factory=dict)
+    """The volume of each session of which a listed object names it."""
+
+    def family(self, site: str, volume_id: VolumeId) -> Volume:
+        return self.families.get((site, volume_id), (site, volume_id))
+
+    def family_of(self, key: CommitKey) -> Volume:
+        return self.family(key.site, key.volume_id)
+
+    def key(self, family: Volume, backup_id: BackupId) -> CommitKey:
+        """Return the key of a session that this family has or names. If its volume is unknown, it gets the family's."""
+        site, volume_id = family
+        key = CommitKey(site, backup_id, volume_id)
+        if key in self.parts:
+            return key
+        return CommitKey(site, backup_id, self.volume_ids.get(key.session, volume_id))
+
+    def add_family(self, site: str, family: Family) -> None:
+        first = site, min(family.volumes)
+        if len(family.volumes) > 1:
+            self.families |= {(site, each): first for each in family.volumes}
+        if family.records:
+            self.rolls[first] = family.records
+
+    def note_volumes(self, keys: Iterable[CommitKey]) -> None:
+        """Add to `volume_ids`. What was noted first stays."""
+        for key in keys:
+            self.volume_ids.setdefault(key.session, key.volume_id)
+
+    def bases(self) -> Iterator[BaseRef]:
+        """Yield what the readable intents pin."""
+        for intent in self.intents.values():
+            if intent is not None:
+                yield from intent.bases
+
+    def pinned_keys(self) -> Iterator[CommitKey]:
+        """Yield the pinned backups whose intents name their volume."""
+        return (CommitKey(it.site, it.backup_id, it.volume_id) for it in self.bases() if it.volume_id is not None)
 
     def writers(self) -> set[CommitKey]:
         """Return the sessions with a readable intent, open or closed."""
@@ -69,26 +110,26 @@ class BankInventory:
         return key.session in self.tombs and key not in self.voided
 
     def pinned(self, volume: Volume) -> set[BackupId]:
-        """Return the volume's pinned and `voided` backups, whose chunks are kept even if they have a tombstone."""
-        return {key.backup_id for key in self.voided if (key.site, key.volume_id) == volume} | {
-            base.backup_id
-            for intent in self.intents.values()
-            if intent is not None
-            for base in intent.bases
-            if base.site == volume[0] and base.volume_id in (None, volume[1])
-        }
+        """Return the family's pinned and `voided` backups, whose chunks are kept even if they have a tombstone."""
+        found = {key.backup_id for key in self.voided if self.family_of(key) == volume}
+        for base in self.bases():
+            volume_id = base.volume_id or self.volume_ids.get(SessionRef(base.site, base.backup_id))
+            # A backup of an unknown volume may belong to any family.
+            if base.site == volume[0] and (volume_id is None or self.family(base.site, volume_id) == volume):
+                found.add(base.backup_id)
+        return found
 
 
-def group_by_volume(store: ObjectStore, known: BankInventory) -> tuple[dict[Volume, set[BackupId]], set[SessionRef]]:
-    """Return the sessions with stored objects by volume, and those whose volume is not known. Sends one GET for each
-    session of which only chunks or a journal are left."""
+def group_by_family(store: ObjectStore, known: BankInventory) -> tuple[dict[Volume, set[BackupId]], set[SessionRef]]:
+    """Return the sessions with stored objects by family, and those whose volume is not known. Sends one GET for each
+    session of which only chunks or a journal are left, and notes its volume in `known`."""
     volumes: dict[Volume, set[BackupId]] = {}
     unassigned = set(known.sessions)
 
     def assign(session: SessionRef, volume_id: VolumeId) -> None:
         if session in unassigned:
             unassigned.discard(session)
-            volumes.setdefault((session.site, volume_id), set()).add(session.backup_id)
+            volumes.setdefault(known.family(session.site, volume_id), set()).add(session.backup_id)
 
     for key in (*known.parts, *known.seals):
         assign(key.session, key.volume_id)
@@ -106,6 +147,7 @@ def group_by_volume(store: ObjectStore, known: BankInventory) -> tuple[dict[Volu
                 marker = state.read_stored_intent(store, *session)
         if marker is not None and marker.volume_id is not None:
             assign(session, marker.volume_id)
+            known.note_volumes([CommitKey(*session, marker.volume_id)])
     return volumes, unassigned
 
 
@@ -113,9 +155,8 @@ def list_bank(store: ObjectStore) -> BankInventory:
     inventory, journals = BankInventory(), set[SessionRef]()
     sites = list(state.list_sites(store))
     for site in sites:
-        for name, record in read_deletion_records(store, site):
-            if (key := layout.parse_deletion_record(name)) is not None:
-                inventory.rolls.setdefault((site, key.volume_id), {})[name] = record
+        for family in read_all_families(store, site):
+            inventory.add_family(site, family)
     for site in sites:
         inventory.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
         journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
@@ -132,6 +173,14 @@ def list_bank(store: ObjectStore) -> BankInventory:
     inventory.journals = journals
     _add_intents(store, sites, inventory)
     inventory.voided = set(_find_voided(store, inventory))
+    inventory.note_volumes([*inventory.parts, *inventory.seals, *inventory.writers(), *inventory.pinned_keys()])
+    return inventory
+
+
+def list_intents(store: ObjectStore) -> BankInventory:
+    """Return an inventory that has only the intents of all sites."""
+    inventory = BankInventory()
+    _add_intents(store, state.list_sites(store), inventory)
     return inventory
 
 
@@ -174,15 +223,15 @@ def find_gc_blockers(store: ObjectStore) -> tuple[list[SessionRef], int]:
 
 
 def list_for_deletion(store: ObjectStore, deleted: Sequence[CommitKey]) -> BankInventory:
-    """List the objects of the volumes of these deleted backups of one site. Sessions without index parts appear only
+    """List the objects of the families of these deleted backups of one site. Sessions without index parts appear only
     if a deletion record names them."""
     site = deleted[0].site
-    volume_ids = sorted({key.volume_id for key in deleted})
     inventory = BankInventory()
-    found = map_parallel(lambda each: dict(read_deletion_records(store, site, each)), volume_ids, PARALLEL_REQUESTS)
-    for volume_id, records in zip(volume_ids, found, strict=True):
-        inventory.rolls[site, volume_id] = records
-        for record in records.values():
+    volume_ids: list[VolumeId] = []
+    for family in read_families(store, site, {key.volume_id for key in deleted}):
+        inventory.add_family(site, family)
+        volume_ids += sorted(family.volumes)
+        for record in family.records.values():
             inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
     _add_backup_objects(_list_volumes(store, site, volume_ids), inventory)
     inventory.journals = set(_sessions_below(store, site, layout.folder(site, "journal")))
@@ -190,6 +239,7 @@ def list_for_deletion(store: ObjectStore, deleted: Sequence[CommitKey]) -> BankI
     _add_intents(store, state.list_sites(store), inventory)
     # A session that is being deleted now counts as deleted, also if a full store has kept its old tombstone.
     inventory.voided = set(_find_voided(store, inventory, but=set(deleted)))
+    inventory.note_volumes([*inventory.parts, *deleted, *inventory.writers(), *inventory.pinned_keys()])
     return inventory
 
 

@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.families import read_family
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.lookup import FoundSession
 from cinderbank.bank.store import redundancy
@@ -17,7 +19,7 @@ from cinderbank.facts import BackupId
 
 @dataclass(slots=True)
 class AdjacentBackup:
-    """A backup of the same volume. Request its chunks in ascending order. Memory: one index part."""
+    """A backup of the same family. Request its chunks in ascending order. Memory: one index part."""
 
     reader: BackupReader
     _entries: Iterator[Entry | None] = field(init=False)
@@ -50,15 +52,20 @@ class AdjacentBackups:
         if left.volume_id is None:
             return
         self.stored = state.sessions_of_volume(store, left.site, left.volume_id)
-        ids = sorted(self.stored - {left.backup_id})
-        older = [each for each in ids if each < left.backup_id]
-        wanted = [base_id] if base_id in ids else []
-        for backup_id in (*wanted, *reversed(older)):
-            self._before = _open_adjacent(store, left, keys, backup_id)
+        own = [CommitKey(left.site, each, left.volume_id) for each in sorted(self.stored - {left.backup_id})]
+        related: list[CommitKey] = []
+        for volume_id in sorted(read_family(store, left.site, left.volume_id).volumes - {left.volume_id}):
+            sessions = sorted(state.sessions_of_volume(store, left.site, volume_id))
+            related += [CommitKey(left.site, each, volume_id) for each in sessions]
+        # Of the backups of a relative, only the base says anything about the earlier content of this volume.
+        base = [key for key in (*own, *related) if key.backup_id == base_id]
+        older = [key for key in own if key.backup_id < left.backup_id]
+        for key in (*base, *reversed(older)):
+            self._before = _open_adjacent(store, key, keys)
             if self._before is not None:
                 break
-        for backup_id in (each for each in ids if each > left.backup_id):
-            found = _open_adjacent(store, left, keys, backup_id)
+        for key in (each for each in (*own, *related) if each.backup_id > left.backup_id):
+            found = _open_adjacent(store, key, keys)
             if found is not None and found.reader.manifest.description.base_id == left.backup_id:
                 self._after = found
                 break
@@ -96,16 +103,13 @@ class AdjacentBackups:
                 yield each, entry
 
 
-def _open_adjacent(
-    store: ObjectStore, lost: FoundSession, keys: Keyring | None, backup_id: BackupId
-) -> AdjacentBackup | None:
-    """Open another backup of the volume; None if it is unreadable. A deleted one shows the content just as well."""
-    assert lost.volume_id is not None
+def _open_adjacent(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> AdjacentBackup | None:
+    """Open another backup of the family; None if it is unreadable. A deleted one shows the content just as well."""
     try:
-        read = state.read_manifest(store, lost.site, backup_id, lost.volume_id, keys)
+        read = state.read_manifest(store, *key, keys)
         if read is None:
             return None
         state.refuse_plain(read[0], keys)
-        return AdjacentBackup(BackupReader(store, lost.site, read[0], keys))
+        return AdjacentBackup(BackupReader(store, key.site, read[0], keys))
     except redundancy.DAMAGE_ERRORS:
         return None

@@ -26,7 +26,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import CommitRecord
 from cinderbank.bank.layout import AttemptRef, CommitKey
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.deletion_records import read_deletion_records
+from cinderbank.bank.metadata.families import read_family
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.adjacent_backups import AdjacentBackups
 from cinderbank.bank.salvage.index import IndexSalvage
@@ -98,9 +98,24 @@ class BackupSalvage:
     def _possible_source_sessions(self) -> set[BackupId]:
         if self.manifest is not None:
             return {each.backup_id for each in self.manifest.sessions}
+        base = {self._base_id} if self._base_id else set()
+        return self._neighbours.stored.union(self._neighbours.sessions, self._deleted_predecessors(), base)
+
+    def _deleted_predecessors(self) -> set[BackupId]:
+        """Return the deleted backups of this volume. Those of its relatives have other data at the same positions."""
         site, volume_id = self._session.site, self._session.volume_id
-        records = () if volume_id is None else read_deletion_records(self._store, site, volume_id)
-        return self._neighbours.stored.union(self._neighbours.sessions, *(record.over for _, record in records))
+        if volume_id is None:
+            return set()
+        family = read_family(self._store, site, volume_id)
+        deleted = set[BackupId]().union(*(record.over for record in family.records.values()))
+        return deleted if len(family.volumes) == 1 else set(filter(self._is_of_own_volume, deleted))
+
+    def _is_of_own_volume(self, deleted: BackupId) -> bool:
+        try:
+            tombstone = state.read_tombstone(self._store, self._session.site, deleted)
+        except DataCorrupt:
+            return False
+        return tombstone is not None and tombstone.volume_id == self._session.volume_id
 
     def _find_geometry(self) -> Geometry:
         if self.manifest is not None:

@@ -1,8 +1,8 @@
 """Checks whether backups are complete and undamaged, and which bytes are lost.
 
-Backups are checked volume by volume: only backups of one volume share chunks, so each shared chunk is checked once, and
-the results are dropped with the volume. Memory: some 300 bytes for each backup of the bank, one bit for each chunk of
-one volume's backups, one index part, the manifests of a few backups, the chunks in flight, and up to 16 MiB each for
+Backups are checked family by family: only backups of one family share chunks, so each shared chunk is checked once, and
+the results are dropped with the family. Memory: some 300 bytes for each backup of the bank, one bit for each chunk of
+one family's backups, one index part, the manifests of a few backups, the chunks in flight, and up to 16 MiB each for
 `metadata_cache`, `patched_chunks` and the indexes that are read ahead.
 
 Damage means that the store lost or changed data. When the store cannot be reached, the check fails instead. Missing
@@ -12,7 +12,7 @@ objects that can be repaired (`bank.maintenance.repair`) are reported as defects
 from __future__ import annotations
 
 import logging
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from contextlib import closing, suppress
@@ -38,6 +38,7 @@ from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind,
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing, SessionStart, list_start
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
+from cinderbank.bank.metadata.families import read_all_families
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, batched, map_parallel, run_parallel
 from cinderbank.bank.store.parallel import ChunkPool, run_in_background
@@ -459,8 +460,9 @@ class Checker:
         self.ledger = DamageLog.read(self._store)
         keys = self._select_backups()
         self._backups_total = len(keys)
-        # Sorted by volume, oldest first: bases come before the backups that reuse their chunks.
-        keys.sort(key=lambda key: (key.volume_id, key.backup_id))
+        group_of = self._group_by_family(keys)
+        # Oldest first: bases come before the backups that reuse their chunks.
+        keys.sort(key=lambda key: (group_of[key], key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         readers = run_parallel((partial(self._prepare, key) for key in keys), READ_AHEAD_BACKUPS)
         # The metadata takes dozens of requests that wait for each other, so it is compared while chunks are read.
@@ -469,8 +471,8 @@ class Checker:
             closing(self._metadata),
             closing(readers),
         ):
-            for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
-                self._check_volume(list(of_volume), readers, newest)
+            for _, of_family in groupby(keys, key=group_of.__getitem__):
+                self._check_volume(list(of_family), readers, newest)
                 self._write_damage_if_due(comparison)
             self._report_found_defects(comparison, waits=True)
         if self._legacy_objects:
@@ -490,6 +492,16 @@ class Checker:
         self.tally.percent = 100.0
         self.on_progress(self.tally)
         return self.tally
+
+    def _group_by_family(self, keys: Sequence[layout.CommitKey]) -> dict[layout.CommitKey, VolumeId]:
+        """Return for each backup the least volume ID of its family, so that shared chunks are checked once."""
+        first_of: dict[tuple[str, VolumeId], VolumeId] = {}
+        volumes = Counter(site for site, _ in {(key.site, key.volume_id) for key in keys})
+        for site in sorted(site for site, count in volumes.items() if count > 1):
+            with suppress(Unsupported):  # the comparison of the metadata reports it
+                for family in read_all_families(self._metadata, site):
+                    first_of |= {(site, each): min(family.volumes) for each in family.volumes}
+        return {key: first_of.get((key.site, key.volume_id), key.volume_id) for key in keys}
 
     def _open(self, key: layout.CommitKey) -> BackupReader:
         """Open a backup like `BackupReader.open`, through the cache."""

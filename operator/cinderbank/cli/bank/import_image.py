@@ -8,7 +8,7 @@ import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from cinderbank.bank import layout
@@ -86,6 +86,7 @@ class ImportOptions(BankOptions, ConfirmOptions, OutputOptions):
     description: str
     owner: str | None
     full: bool
+    related_to: str | None
 
 
 @options(
@@ -114,6 +115,12 @@ class ImportOptions(BankOptions, ConfirmOptions, OutputOptions):
         help=f"continue the imports of this owner, as shown by `bank show` (default: {OWNER_VARIABLE}, or this host)",
     ),
     Option("--full", action="store_true", help="create a full backup instead of an incremental one"),
+    Option(
+        "--related-to",
+        type=_parse_name,
+        metavar="NAME",
+        help="let the first import of this disk reuse the data of the import NAME, such as a clone of the same image",
+    ),
     CONFIRMATION,
     *BANK_AND_OUTPUT,
 )
@@ -191,7 +198,10 @@ def _build_spec(arguments: ImportOptions) -> ImportSpec:
             " other characters than letters, digits, spaces and _:./-"
         )
     owner, incremental = arguments.owner or default_owner(), not arguments.full
-    return ImportSpec(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, incremental)
+    if arguments.related_to and arguments.full:
+        raise InvalidSpec(f"--full reuses no data, also none of --related-to {arguments.related_to}; omit one of them")
+    spec = ImportSpec(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, incremental)
+    return replace(spec, related_to=arguments.related_to or "")
 
 
 def _read_pairs(option: str, given: Pairs) -> dict[str, str]:
@@ -209,12 +219,30 @@ def _import_disk(spec: ImportSpec, disk: LocalDisk, arguments: ImportOptions) ->
 
     with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.ProgressBar() as bar:
         bank.require_writable()
+        if spec.related_to:
+            _require_relative(spec, bank)
         if not arguments.reset_boot_settings:
             spec = _with_last_boot_settings(spec, bank)
         _warn(*boot_warnings(spec, disk))
         require_consistent_store(bank)
         backup_id = UlidGenerator(SystemClock()).mint_backup_id()
         return run_import(spec, disk, bank, backup_id, ProgressMeter(disk.size_bytes, show_progress))
+
+
+def _require_relative(spec: ImportSpec, bank: StoredBank) -> None:
+    """Refuse a --related-to that can have no effect, unless the disk has its own imports to build on."""
+    if last_import(bank, spec.volume_id) is not None:
+        return
+    if not bank.has_families:
+        raise InvalidSpec(
+            f"--related-to {spec.related_to}: this bank has no families; set `families: true` in the bank configuration"
+            " file (docs/banks.md#enable-families-in-an-older-bank)"
+        )
+    if last_import(bank, spec.volume_id_of(spec.related_to)) is None:
+        raise InvalidSpec(
+            f"--related-to {spec.related_to}: site {bank.site} has no import of that name by {spec.owner}; import that"
+            " disk first, or omit the option"
+        )
 
 
 def _with_last_boot_settings(spec: ImportSpec, bank: StoredBank) -> ImportSpec:

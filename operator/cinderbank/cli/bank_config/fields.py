@@ -14,7 +14,7 @@ from cinderbank.stores.s3.user_credentials import aws_endpoint, find_store_setti
 
 MAX_FILE_BYTES = 64 * 1024
 _NUMBER_FIELDS = ("concurrentRequests", "readBackDays")
-_TYPED_FIELDS = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", *_NUMBER_FIELDS)
+_TYPED_FIELDS = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "families", *_NUMBER_FIELDS)
 _LIST_FIELD = "keyFiles"
 _SECTIONS = ("lock", "serverSideEncryption", "webIdentity")
 """The fields that have nested fields. A URL writes these with a dot, as in lock.days."""

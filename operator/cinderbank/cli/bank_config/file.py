@@ -112,6 +112,7 @@ class BankFile(BaseModel):
     plain_backups: bool = False
     newest_data_key_id: str | None = None
     patches: bool | None = None
+    families: bool | None = None
     read_back_days: int = Field(default=DEFAULT_READ_BACK_DAYS, ge=0, le=MAX_READ_BACK_DAYS)
     concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
     lock: _LockFields | None = None
@@ -319,6 +320,7 @@ class BankFile(BaseModel):
             newest_data_key=self.newest_data_key_id,
             accepts_plain=self.plain_backups,
             patches=self.patches,
+            families=self.families,
             read_back_days=self.read_back_days,
             concurrent_requests=self.concurrent_requests,
             lock=LockSetting(self.lock.mode, self.lock.days) if self.lock else None,

@@ -112,6 +112,7 @@ def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
             "plainBackups": bool(spec.encryption and spec.encryption.plain_backups is PlainBackups.READABLE),
             "newestDataKeyID": key_status.newest_data_key_id if key_status else None,
             "patches": spec.patches,
+            "families": spec.families,
             "readBackDays": spec.read_back_days,
             "lock": spec.lock and spec.lock.dump(),
             "at": spec.at,

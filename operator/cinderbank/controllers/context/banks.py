@@ -309,6 +309,7 @@ def _bank_config(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) 
         accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
         concurrent_transfers=spec.limits.concurrent_transfers,
         patches=spec.patches,
+        families=spec.families,
         concurrent_requests=spec.limits.concurrent_requests,
         lock=LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None,
         at=spec.at,

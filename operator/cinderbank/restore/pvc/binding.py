@@ -458,6 +458,7 @@ def volume_name(o: RestoreObserved, source: VolumeFacts) -> str:
 def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str]:
     """Return the backed-up volume's metadata with lineage marks and, for a PVC, the CSI driver's updated keys."""
     kept = restorable_metadata(source.metadata) | lineage.restored_volume_metadata(source.id, source.metadata, o.now)
+    kept[lineage.RESTORED_FROM_BACKUP] = o.backup_id
     return kept if o.request.claim is None else kept | csi_metadata(o)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from uuid import UUID, uuid5
 
@@ -18,7 +18,7 @@ from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.lineage import IMPORTER_TAG
+from cinderbank.lineage import IMPORTER_TAG, Kinship
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.content_format import capture_first_bytes
 from cinderbank.transfer.disk_import.image_formats import detect_format
@@ -43,11 +43,20 @@ class ImportSpec:
     image_properties: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
     is_incremental: bool = True
+    related_to: str = ""
+    """The name of another import of this owner, on which the first import of this one builds."""
 
     @property
     def volume_id(self) -> VolumeId:
         """An ID derived from the owner and name. As a version 5 UUID, it never equals the ID of a Cinder volume."""
-        return VolumeId(str(uuid5(uuid5(_NAMESPACE, self.owner), self.name)))
+        return self.volume_id_of(self.name)
+
+    def volume_id_of(self, name: str) -> VolumeId:
+        return VolumeId(str(uuid5(uuid5(_NAMESPACE, self.owner), name)))
+
+    def kinship(self) -> Kinship:
+        kinship = Kinship.of(self.volume_id, {IMPORTER_TAG: self.owner}, {}, self.image_properties)
+        return replace(kinship, cloned_from=self.volume_id_of(self.related_to)) if self.related_to else kinship
 
 
 def run_import(
@@ -57,7 +66,7 @@ def run_import(
     was written is discarded. Raises what the disk and the bank raise."""
     key = CommitKey(bank.site, backup_id, spec.volume_id)
     try:
-        bank.open_session(*key, incremental=spec.is_incremental)
+        bank.open_session(*key, incremental=spec.is_incremental, find_kinship=spec.kinship)
         with send_heartbeats(partial(bank.heartbeat, backup_id)):
             manifest = _write_backup(_describe_backup(spec, disk.size_bytes, key, bank), disk, bank, meter)
         delete_journal(bank.store, key.session)

@@ -418,3 +418,22 @@ def test_export_takes_a_mistyped_id_for_a_wrong_argument_unless_a_volume_has_tha
     assert "NoBackupFits" in bank("export other out", 65)
     imported(bank, name=mistyped)
     assert exported(bank, mistyped) == b"disk"
+
+
+def test_the_first_import_of_a_clone_builds_on_the_one_that_it_names(bank, bank_file):
+    bank_file.write_text("directory: backups\nfamilies: false\n")
+    data = bytearray(Random(1).randbytes(2 * CHUNK))
+    Path("disk").write_bytes(data)
+    first = imported(bank)
+    assert "families: true" in bank("import disk --name clone --related-to web", 64)
+    bank_file.write_text("directory: backups\nfamilies: true\n")
+    assert "no import of that name" in bank("import disk --name clone --related-to wbe", 64)
+    assert "no import of that name" in bank("import disk --name clone --related-to web --owner other", 64)
+    assert "--full" in bank("import disk --name clone --related-to web --full", 64)
+    data[5] ^= 1
+    Path("disk").write_bytes(data)
+    clone = imported(bank, "--related-to web", "clone")
+    assert (clone["baseID"], clone["storedBytes"] < MIB) == (first["backupID"], True)
+    bank(f"delete {first['backupID']} --yes")
+    assert imported(bank, "--related-to web", "clone")["baseID"] == clone["backupID"]
+    assert exported(bank, "clone") == data
