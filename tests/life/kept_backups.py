@@ -107,6 +107,16 @@ def after_a_rollback_the_runbook_does_not_return_the_discarded_data(site):
     assert _recovered(site) == "last night"
 
 
+def the_first_backup_after_a_rollback_builds_on_the_backup_that_was_restored(site):
+    _run(site, NOW)
+    before = {each["status"]["backupID"] for each in _backups(site)}
+    _roll_back(site)
+    [restore] = site.all(RESTORE)
+    new = [each["status"] for each in _backups(site) if each["status"]["backupID"] not in before]
+    [first] = [each for each in new if each["source"]["volumeID"] == restore["status"]["volumeID"]]
+    assert first["baseBackupID"] == restore["status"]["backupID"]
+
+
 def after_an_undo_the_runbook_returns_the_retained_volume(site):
     _roll_back(site)
     _run(site, "rollback --pvc data -n team --undo --yes")

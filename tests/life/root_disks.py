@@ -46,6 +46,21 @@ def _status(site):
     return site.get(POLICY, "team", "all")["status"]
 
 
+def the_root_disk_of_a_new_server_builds_on_one_from_the_same_image(site):
+    servers = site.cloud.servers
+    servers[site.web] = replace(servers[site.web], image_id="debian")
+    first = _run(site)
+    added = site.cloud.add_image_server("web2", "web system")
+    servers[added] = replace(servers[added], image_id="debian")
+    site.run(HOUR)
+    assert _run(site)["web2-root"].raw["status"]["baseBackupID"] in {
+        each["status"]["backupID"]
+        for each in site.all("VolumeBackup")
+        if each["spec"]["source"].get("rootDiskOf") == site.web
+    }
+    assert "baseBackupID" not in first["dns-root"].raw["status"]
+
+
 def a_policy_names_the_root_disks_that_it_leaves_out(site):
     assert _status(site)["rootDisksLeftOut"] == {"count": 2, "servers": ["dns", "web"]}
     assert "NOT backed up: dns, web" in _status(site)["conditions"][0]["message"]

@@ -240,7 +240,7 @@ class BankHeader:
     @classmethod
     def new(cls, now: datetime) -> BankHeader:
         created = now.astimezone(UTC).isoformat(timespec="seconds")
-        return cls(str(uuid.uuid4()), created, has_patches=True)
+        return cls(str(uuid.uuid4()), created, has_patches=True, has_families=True)
 
     def dump(self) -> bytes:
         settings = {"patches": self.has_patches, "families": self.has_families}
