@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.metadata
 import os
 import shlex
 import subprocess
@@ -51,7 +50,7 @@ def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_pa
     assert (tmp_path / "-key").exists()
 
 
-NOT_FOR_A_BANK = "kopf kubernetes openstack rich minio.api cinderbank.config cinderbank.api cinderbank.jobs"
+NOT_FOR_A_BANK = "kopf kubernetes openstack rich cinderbank.config cinderbank.api cinderbank.jobs"
 
 
 @pytest.mark.parametrize(
@@ -88,15 +87,6 @@ def test_prune_loads_no_cluster_client_and_builds_no_model_before_it_uses_one():
     ).split(" ", 1)
     assert loads_client == "False"
     assert "VolumeBackupPolicySpec" not in built
-
-
-def test_a_program_that_has_imported_the_store_can_still_use_the_client_of_minio():
-    code = (
-        "import cinderbank.stores.s3.store, minio; from minio import Minio; print(Minio.__module__, minio.__version__)"
-    )
-    path = os.pathsep.join(filter(None, sys.path))
-    found = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
-    assert found == ["minio.api", importlib.metadata.version("minio")]
 
 
 def test_every_fault_of_a_key_is_a_refusal_of_the_bank():

@@ -9,11 +9,12 @@ import zlib
 from dataclasses import dataclass
 from enum import IntEnum
 
+from minio.time import to_iso8601utc
+
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, body_bytes
 from cinderbank.bank.store.versions import LockRetention
 from cinderbank.errors import InvalidSpec
-from cinderbank.stores.s3.minio_parts import to_iso8601utc
 
 ALGORITHMS = ("AES256", "aws:kms", "aws:kms:dsse")
 ARCHIVE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")

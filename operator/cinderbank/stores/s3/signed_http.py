@@ -22,6 +22,9 @@ from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
 
 import urllib3
+from minio.credentials.credentials import Credentials
+from minio.signer import sign_v4_s3
+from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
 from cinderbank.address_filter import install_address_filter
@@ -34,7 +37,6 @@ from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
 from cinderbank.stores.s3.connections import Connections
 from cinderbank.stores.s3.errors import S3Problem, problem_of_response
-from cinderbank.stores.s3.minio_parts import Credentials, sign_v4_s3, to_amz_date, utcnow
 from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
 from cinderbank.text_files import read_pem
 

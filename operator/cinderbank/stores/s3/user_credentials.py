@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
+from minio.credentials.providers import EnvAWSProvider, EnvMinioProvider
+
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.aws_profile import Profile, ProfileFile, env_value
-from cinderbank.stores.s3.minio_parts import EnvAWSProvider, EnvMinioProvider
 from cinderbank.stores.s3.signed_http import DEFAULT_REGION, S3Credentials
 from cinderbank.stores.s3.web_identity import WebIdentity
 from cinderbank.text_files import decode_text

@@ -18,11 +18,11 @@ from typing import Any
 from xml.etree.ElementTree import ParseError
 
 import urllib3
+from minio.credentials.providers import WebIdentityProvider
 
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec
 from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.stores.s3.errors import S3Problem, problem_of_exception, problem_of_response
-from cinderbank.stores.s3.minio_parts import WebIdentityProvider
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location, create_pool
 from cinderbank.text_files import read_text
 

@@ -12,11 +12,11 @@ from xml.etree import ElementTree
 from xml.parsers import expat
 
 import urllib3
+from minio.time import to_iso8601utc
 
 from cinderbank.bank.store.interface import ListingRow
 from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention, Version
 from cinderbank.stores.s3.errors import NO_FEATURE, S3Problem
-from cinderbank.stores.s3.minio_parts import to_iso8601utc
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 MAX_TAGS = 200_000
