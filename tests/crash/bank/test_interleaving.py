@@ -12,7 +12,7 @@ import pytest
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format import index
-from cinderbank.bank.format.records import BaseRef, DeletionRecord
+from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance import freeing, gc, references
 from cinderbank.bank.metadata.inventory import BankInventory
@@ -71,19 +71,12 @@ def test_collections_do_free_something() -> None:
     raise AssertionError(f"{freed} objects in 40 schedules")
 
 
-def _who_is_live_on_a_roll_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
-    parse = DeletionRecord.of
-    monkeypatch.setattr(DeletionRecord, "of", lambda document: DeletionRecord(frozenset(), parse(document).over))
-    # The comparison with the site is a second lock on the same door.
+def test_a_sweep_that_trusts_the_links_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (gc, freeing):
         monkeypatch.setattr(module, "compare_with_site", lambda *_: None)
-
-
-def test_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    _who_is_live_on_a_roll_is_ignored(monkeypatch)
     with pytest.raises(Lost):
-        for seed in range(60):
-            Interleaving(seed).run()
+        for seed in range(20):
+            FamilyInterleaving(seed, loses_links=True).run()
 
 
 def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -137,7 +130,7 @@ def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatc
     reader = scheduler.start("r", lambda s: restore(s, store, "site-b", key))
     scheduler.until(reader, "GET", "/chunks/")
     if ignored:
-        monkeypatch.setattr(BankInventory, "pinned", lambda self, volume: set())
+        monkeypatch.setattr(BankInventory, "bases", lambda self: iter(()))
     bank_on(store).delete(SITE, BACKUP)
     scheduler.run("gc", lambda s: collection(s, SITE))
     if ignored:
