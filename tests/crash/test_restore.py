@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, ChunkPresence, FreeQuota
-from cinderbank.lineage import RESTORED_BACKUP_ID, UNWRITTEN_AT, restored_volume_metadata
+from cinderbank.lineage import RESTORED_BACKUP_ID, RESTORED_FROM_BACKUP, UNWRITTEN_AT, restored_volume_metadata
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import PARENT_TAG, RESTORE_TAG
@@ -44,6 +44,7 @@ def assert_restored(simulation: RestoreSimulation) -> None:
         "app": "shop",
         RESTORE_TAG: "uid-1",
         **whole_copy_mark,
+        RESTORED_FROM_BACKUP: memory.backup_id,
         **restored_volume_metadata(OLD.id, {}, volume.created_at),
         **({PARENT_TAG: volume.copy_of} if volume.snapshot_id else {}),
     }

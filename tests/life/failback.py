@@ -44,7 +44,7 @@ def every_restore_by_name_refuses_until_the_failback(shop):
         assert CHOICE in said and "at site-a is unchanged" in said and "at site-b has changed" in said, said
     assert "at site-b has changed" in shop.runs("restore --all-volumes --yes", 64)
     said = shop.runs("restore --all-volumes --site site-a --dry-run")
-    assert "at site-b has changed" in said and "is a full backup" in said
+    assert "at site-b has changed" in said and "may be a full backup" in said
     assert not shop.restores()
 
     other.hand_back()

@@ -122,7 +122,7 @@ def only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     modes = dict.fromkeys(created, "Create") | dict.fromkeys(reserved, "Reserve")
     assert {each["claim"]: each["mode"] for each in plan} == modes
     first, again = scene.runs(RUNBOOK), scene.runs(RUNBOOK)
-    assert "is a full backup" in first
+    assert "may be a full backup" in first
     for said in (first, again):
         assert "The sync may begin, after" in said and "gets their data: team/pg-scratch" in said
     scene.offers(created)

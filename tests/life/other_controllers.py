@@ -66,7 +66,7 @@ def a_controller_that_is_always_first_does_not_get_the_name(shop):
     for words, data in ((REPLACE, "second"), (UNDO, "live")):
         said = _says(shop, words)
         assert mentions(said, "ready again", "pod/db-0") and "Kubernetes API" not in said
-        assert ("is a full backup" in said) == (words == REPLACE)
+        assert ("may be a full backup" in said) == (words == REPLACE)
         shop.has(data)
         claim = shop.kube.get(CLAIM)
         assert all(pairs.items() <= claim["metadata"][part].items() for part, pairs in own.items())

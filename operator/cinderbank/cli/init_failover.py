@@ -14,7 +14,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.init_options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import report_results
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_MAY_BE_FULL
 from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import DAILY_SCHEDULE, default_rpo, policy_body, policy_spec
@@ -96,7 +96,7 @@ def wait_for_backups(
     """Wait for the backups of each namespace and return the exit code. `failed` lists namespaces with a problem."""
     ended: list[Raw] = []
     if runs:
-        say(f"Waiting for the backups; {FIRST_BACKUP_IS_FULL}. They continue if you interrupt this command.")
+        say(f"Waiting for the backups; {FIRST_BACKUP_MAY_BE_FULL}. They continue if you interrupt this command.")
     for cluster, backups, options in runs:
         ended += watch(cluster, backups, options, lambda raw: has_succeeded(raw) or is_stalled(raw))
     if ended:

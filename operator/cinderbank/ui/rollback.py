@@ -76,7 +76,7 @@ class RollBack(Mutation):
         omitted = sorted(run.keys() - pvcs)
         effect = (
             "The data is restored while the Pods run. Then they restart on the new volumes. The old ones are retained."
-            " The first backup of a new volume is a full backup."
+            " The first backup of a new volume may be a full backup."
         )
         return MutationPlan(lines, effect, start, list(_warnings(plan.restores, omitted)))
 

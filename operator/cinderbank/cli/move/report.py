@@ -13,7 +13,7 @@ from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.move.options import MoveOptions
 from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_MAY_BE_FULL
 from cinderbank.cli.suggestions import complete_commands, shell_line
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
@@ -176,7 +176,7 @@ def _print_success(moved: Sequence[NamespaceMove], arguments: MoveOptions) -> No
     names = ", ".join(each.plan.namespace for each in moved)
     say(
         f"Moved {count}. The source stays suspended, and the target's scheduled backups are resumed;"
-        f" {FIRST_BACKUP_IS_FULL}. Start the applications of these namespaces at {arguments.to}: {names}."
+        f" {FIRST_BACKUP_MAY_BE_FULL}. Start the applications of these namespaces at {arguments.to}: {names}."
     )
 
 

@@ -20,7 +20,7 @@ from cinderbank.client.restore.plan import PlanTable, RestorePlan
 from cinderbank.client.times import format_local_and_utc
 from cinderbank.errors import format_count
 
-FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
+FIRST_BACKUP_MAY_BE_FULL = "the first backup of a restored volume may be a full backup"
 
 
 def review_plan(
@@ -46,7 +46,7 @@ def review_plan(
 def show_restore_plan(
     plan: RestorePlan, arguments: BackendOptions, fields: Row | None = None, more_lines: Iterable[tuple[str, str]] = ()
 ) -> None:
-    lines = [("Note:", FIRST_BACKUP_IS_FULL)] if plan.keeps_new_volumes else []
+    lines = [("Note:", FIRST_BACKUP_MAY_BE_FULL)] if plan.keeps_new_volumes else []
     if any(row.get("deltaFrom") for row in plan.rows):
         lines.append(
             ("Note:", "a delta restore downloads only what differs, so the size to transfer is an upper limit")

@@ -13,7 +13,7 @@ from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import Row, print_table, say
 from cinderbank.cli.progress import report_results
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, confirm, print_plan, print_reminders
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_MAY_BE_FULL, confirm, print_plan, print_reminders
 from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.servers import (
     BuildResult,
@@ -129,7 +129,7 @@ def _show_plan(
     lines = [("Restored:", f"volume {it['name']} ({it['volumeID']}) is from backup {it['backupID']}") for it in reused]
     lines.append(("Continuing:", " ".join(continued)))
     if plan.table.rows:
-        lines.append(("Note:", FIRST_BACKUP_IS_FULL))
+        lines.append(("Note:", FIRST_BACKUP_MAY_BE_FULL))
     print_plan(plan.table, arguments, {"servers": rows, "alreadyRestored": reused, "continued": continued}, lines)
 
 

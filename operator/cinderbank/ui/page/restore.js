@@ -55,7 +55,7 @@ export function restore(row) {
         },
         effect: plan.standby
           ? `The restore takes the volume of standby ${plan.standby}, which then no longer updates it. To avoid that, choose a practice restore.`
-          : "The restore creates a new volume and does not change existing volumes. The first backup of the new volume is a full backup.",
+          : "The restore creates a new volume and does not change existing volumes. The first backup of the new volume may be a full backup.",
         warnings,
         async start() {
           await call("start", { restore });
