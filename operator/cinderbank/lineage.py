@@ -328,13 +328,17 @@ class Kinship:
         image_metadata: Mapping[str, str],
     ) -> Kinship:
         """Return what a backup with these properties tells. It does not record the source of a clone."""
+        pvc = source_pvc(tags, volume_metadata)
+        owner = (*creator_from_tags(tags), tags.get(IMPORTER_TAG, ""))
+        if pvc is not None and not any(owner):
+            owner = (pvc[0],)  # a backup that does not name its creator belongs to the namespace of its PVC
         return cls(
-            owner=(*creator_from_tags(tags), tags.get(IMPORTER_TAG, "")),
+            owner=owner,
             volume_id=volume_id,
             backup_id=volume_metadata.get(RESTORED_FROM_BACKUP, ""),
             restored_from=volume_metadata.get(RESTORED_FROM, ""),
             origin=volume_metadata.get(ORIGIN, ""),
-            pvc=source_pvc(tags, volume_metadata),
+            pvc=pvc,
             image_id=tags.get(ROOT_IMAGE_TAG) or image_metadata.get("image_id", ""),
         )
 

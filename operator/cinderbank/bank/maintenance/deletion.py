@@ -56,7 +56,10 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
         return _delete_in_full_store(store, key, keys)
     _end_backups(store, [key])
     try:
-        _record(store, {key: cause})
+        try:
+            _record(store, {key: cause})
+        except StoreFull:
+            return _delete_in_full_store(store, key, keys)  # the tombstone took the last space
         return free_space(store, [key], keys)
     except StoreFull:
         return True
@@ -92,7 +95,7 @@ def _full_and_stale_error(store: ObjectStore, backup_id: BackupId) -> StoreFull:
 
 def _delete_in_full_store(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> bool:
     """Free space first, then write the tombstone and the deletion record. Return False if more remains to be freed."""
-    finished = free_space(store, [key], keys)
+    finished = free_space(store, [key], keys, is_store_full=True)
     try:
         _record(store, {key: _ensure_tombstone(store, key)})
     except StoreFull:
@@ -116,13 +119,17 @@ def delete_all(
         else:
             causes[key] = cause
             on_deleted(key.backup_id)
-    if causes:
-        _complete_all(store, causes, keys)
+    if causes and refused:
+        with suppress(StoreFull):  # the deletions below may free the space that these need
+            _complete_all(store, causes, keys)
+            causes.clear()
     # The store is full. Each of these deletions may free the space for the tombstone of the next.
     for key in refused:
         while not delete(store, *key.session, keys):
             pass
         on_deleted(key.backup_id)
+    if causes:
+        _complete_all(store, causes, keys)
 
 
 def _try_tombstone(store: ObjectStore, key: CommitKey) -> TombstoneCause | None:
@@ -142,7 +149,7 @@ def _complete_all(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause]
             _record(store, causes)
         except StoreFull:
             # The tombstones took the last space. Their backups are gone, so only their chunks can free any.
-            _free_all(store, deleted, keys)
+            _free_all(store, deleted, keys, is_store_full=True)
             _record(store, causes)
         else:
             _free_all(store, deleted, keys)
@@ -150,8 +157,10 @@ def _complete_all(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause]
         log.info("%d backups are deleted; maintenance will free their space: %s", len(deleted), error)
 
 
-def _free_all(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None) -> None:
-    while not free_space(store, deleted, keys):
+def _free_all(
+    store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None, *, is_store_full: bool = False
+) -> None:
+    while not free_space(store, deleted, keys, is_store_full=is_store_full):
         pass
 
 

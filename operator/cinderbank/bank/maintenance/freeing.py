@@ -37,7 +37,9 @@ PARALLEL_SWEEPS = 6
 """Fewer, because each may hold 32 MiB of index."""
 
 
-def free_space(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None) -> bool:
+def free_space(
+    store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None, *, is_store_full: bool = False
+) -> bool:
     """Delete the unneeded chunks of these deleted backups of one site, and then their metadata. Return False if another
     call can delete more. What the store refuses to delete (Object Lock) is left to garbage collection."""
     if store.has_stale_listings():
@@ -50,8 +52,9 @@ def free_space(store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring |
     for key in sorted(deleted):
         by_family.setdefault(known.family_of(key), []).append(key)
     site = deleted[0].site
-    # A full store cannot wait for garbage collection, which would find no tombstone there.
-    if not without_tombstone and _has_many_other_backups(store, known, by_family, MAX_OTHER_BACKUPS * len(deleted)):
+    # A full store cannot wait for garbage collection, which would find no tombstone or no deletion record there.
+    can_wait = not (is_store_full or without_tombstone)
+    if can_wait and _has_many_other_backups(store, known, by_family, MAX_OTHER_BACKUPS * len(deleted)):
         return True
     remaining: dict[Volume, list[CommitKey]] = {volume: [] for volume in by_family}
     for key in sorted(known.parts):

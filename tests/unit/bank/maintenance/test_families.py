@@ -15,6 +15,7 @@ from cinderbank.bank.salvage.lookup import find_traces
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import DataCorrupt, StoreFull
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from tests.fakes.backups import READER, SITE
 from tests.fakes.locked_site import KEK
 from tests.fakes.relatives import Relatives, link_keys, volume
@@ -144,6 +145,40 @@ def test_in_a_large_site_garbage_collection_frees_the_space_whatever_its_share(m
     assert bank.unneeded_chunks()
     assert gc.collect(bank.store, SITE).refusal is None
     assert bank.unneeded_chunks() == set()
+
+
+@pytest.mark.parametrize("is_batch", [False, True])
+def test_a_large_site_frees_space_if_the_tombstone_was_the_last_object_to_fit(monkeypatch, is_batch):
+    monkeypatch.setattr(freeing, "MAX_OTHER_BACKUPS", 1)
+    bank = Relatives()
+    first = bank.back_up(0, "abcd")
+    for number in (0, 1, 2):
+        bank.back_up(number, "xy")
+    chunks = {key for key in bank.store.objects if key.startswith(layout.session_chunks_prefix(*first.session))}
+    put = bank.store.put
+
+    def put_if_it_fits(key, *arguments, **options):
+        if layout.tombstone(*first.session) in bank.store.objects and chunks <= bank.store.objects.keys():
+            raise StoreFull("full")
+        return put(key, *arguments, **options)
+
+    bank.store.put = put_if_it_fits
+    if is_batch:
+        bank.bank().delete_all([first], lambda backup_id: None)
+    else:
+        assert bank.bank().delete(*first.session)
+    del bank.contents[first]
+    assert chunks.isdisjoint(bank.store.objects)
+    bank.assert_intact()
+    assert bank.defects() == []
+
+
+def test_backups_without_a_creator_belong_to_the_namespace_of_their_pvc():
+    bank = Relatives()
+    red, blue = ({PVC_NAMESPACE_TAG: each, PVC_NAME_TAG: "data"} for each in ("red", "blue"))
+    bank.back_up(0, "abc", tags=red)
+    assert not bank.base_of(bank.back_up(1, "abc", like=0, tags=blue))
+    assert bank.base_of(bank.back_up(2, "abc", like=0, tags=red))
 
 
 def test_an_unlisted_link_and_clone_keep_their_chunks():
