@@ -23,7 +23,7 @@ from tests.stage.cluster_bank import CHECK, CREATE, INSTALL, administrator, limi
 from tests.stage.docs import blocks, with_openrc
 from tests.stage.locked_bucket import LockedBucket
 from tests.stage.namespace import Refused, condition, secret
-from tests.stage.shop import delete_with_volumes
+from tests.stage.shop import delete_with_volumes, wait_for_backups
 from tests.stage.site import OPERATOR_NAMESPACE
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
@@ -212,6 +212,9 @@ def test_one_manifest_protects_three_namespaces_and_one_command_restores_them(st
         team.runs(ROLL_BACK)
         assert in_pod(team.home, "copy", READ) == written[shop]
         assert in_each(a, names, READ) == written
+        # A Cinder that is killed during an upload never ends it, and the clean-up of this test would wait for that.
+        until(lambda: len(a.namespace(shop).items("vbk")) > 2, LIMIT_SECONDS, "the run after the rollback")
+        wait_for_backups(a.namespace(shop))
 
         with site_down(a), administrator(b, tmp_path / "b", names, DEVICES, **bucket) as admin_b:
             shutil.copy(admin.folder / "bank.key", admin_b.folder)
