@@ -8,7 +8,7 @@ from functools import partial
 from tests.model import rolls
 from tests.model.actors import Actor, close_intent
 from tests.model.place import Place
-from tests.model.store import Key, Request, Tomb, is_ok, volume_of
+from tests.model.store import VOLUMES, Key, Request, Tomb, is_ok, volume_of
 
 
 def delete(place: Place, session: int, rows: int = 3) -> Actor:
@@ -147,5 +147,12 @@ def _may_have_lent(place: Place, session: int) -> Generator[Request, None, bool]
             return True
     if not rules.discard_asks_who_was_deleted:
         return False
-    known = yield from rolls.read_all(place, volume_of(session))
+    has_chunks = False
+    if place.has_families and rules.discard_asks_the_whole_site:
+        yield Request("LIST", "chunk", session)
+        has_chunks = bool(store.chunks_of(session))
+    if has_chunks:
+        known = yield from rolls.read_at(place, set(range(VOLUMES + 1)))
+    else:
+        known = yield from rolls.read_all(place, volume_of(session))
     return any(session in roll.over for roll in known.values())

@@ -124,6 +124,8 @@ class Protocol:
     """F5: also deleted ones."""
     comparison_lists_tombs_again: bool = True
     """F5: it is repeated if a backup was deleted before its manifest was read."""
+    discard_asks_the_whole_site: bool = True
+    """The roll that names a deleted backup may be beyond a lost link."""
     comparison_reads_recent_deletions: bool = True
     """F5, where listings can be stale."""
     comparison_follows_intents: bool = True

@@ -102,6 +102,18 @@ def slow_backup_of_the_clone_has_an_unlisted_manifest(stage):
     stage.collect()
 
 
+def discard_is_overtaken_by_a_deletion(stage):
+    writer = stage.writer(OLD).until("PUT", "seal")
+    slow = stage.discarding(OLD).until("PUT", "tomb")
+    writer.finish()
+    stage.back_up(CLONE, OLD)
+    stage.back_up(NEXT)
+    stage.delete(OLD)
+    stage.delete(NEXT)  # moves the roll to the other volume
+    stage.lose_links()
+    slow.finish()
+
+
 DIRECTED = {
     "batch_puts_all_tombs_first": (backup_begins_during_a_batch, Store),
     "bases_are_linked": (clone_is_not_copied_yet, Store),
@@ -110,6 +122,7 @@ DIRECTED = {
     "sweep_is_compared_with_the_site": (link_is_lost, Store),
     "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, Store),
     "comparison_lists_tombs_again": (clone_is_replaced_during_the_comparison, Store),
+    "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, Store),
     "comparison_reads_recent_deletions": (unlisted_backup_replaces_the_clone, ReplicatedStore),
     "comparison_follows_intents": (slow_backup_of_the_clone_has_an_unlisted_manifest, ReplicatedStore),
 }

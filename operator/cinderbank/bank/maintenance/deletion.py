@@ -249,7 +249,9 @@ def _may_be_reused(store: ObjectStore, key: CommitKey) -> bool:
 
 
 def _is_recorded_as_deleted(store: ObjectStore, key: CommitKey) -> bool:
-    records = read_deletion_records(store, key.site, key.volume_id)
+    # The record may be at any volume of the family, whose link may be lost. Only chunks are worth reading all records.
+    has_chunks = not is_empty(store, layout.session_chunks_prefix(*key.session))
+    records = read_deletion_records(store, key.site, None if has_chunks else key.volume_id)
     return any(key.backup_id in record.over for _, record in records)
 
 

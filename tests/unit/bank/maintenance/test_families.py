@@ -181,6 +181,29 @@ def test_backups_without_a_creator_belong_to_the_namespace_of_their_pvc():
     assert bank.base_of(bank.back_up(2, "abc", like=0, tags=red))
 
 
+def test_a_discard_that_a_deletion_overtakes_finds_its_record_beyond_a_lost_link():
+    bank = Relatives()
+    first, clone = bank.back_up(0, "abcd"), bank.back_up(1, "abcx", like=0)
+    bank.back_up(1, "abyx")
+    get, reads = bank.store.get, []
+
+    def get_and_overtake(key, *arguments, **options):
+        try:
+            return get(key, *arguments, **options)
+        finally:
+            reads.append(key)
+            if reads.count(layout.tombstone(*first.session)) == 2:
+                bank.store.get = get
+                bank.delete(first)
+                bank.delete(clone)
+                bank.lose_links()
+
+    bank.store.get = get_and_overtake
+    bank.bank().discard(*first.session)
+    assert first not in bank.contents
+    bank.assert_intact()
+
+
 def test_an_unlisted_link_and_clone_keep_their_chunks():
     bank = Relatives(ReplicatedStore())
     first = bank.back_up(0, "abc")
