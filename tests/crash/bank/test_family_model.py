@@ -110,6 +110,7 @@ def discard_is_overtaken_by_a_deletion(stage):
     stage.back_up(NEXT)
     stage.delete(OLD)
     stage.delete(NEXT)  # moves the roll to the other volume
+    stage.collect()  # removes the manifest, which would tell the discard that the session has lent chunks
     stage.lose_links()
     slow.finish()
 
