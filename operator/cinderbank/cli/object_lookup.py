@@ -20,6 +20,7 @@ from cinderbank.client.object_lock import format_lock, format_lock_setting
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.kube.drill_records import drilled_pvc
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.mappings import value_at
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
@@ -70,7 +71,7 @@ def names_of(raw: Raw) -> set[str]:
             source, pvc_ref = found.spec.source, found.spec.source.persistent_volume_claim
             names += [found.volume_name, source.volume_name, source.volume_id, pvc_ref.name if pvc_ref else None]
         case VolumeRestore():
-            names += [found.spec.target.name, PvcRestore(raw).claim]
+            names += [found.spec.target.name, PvcRestore(raw).claim, drilled_pvc(found)]
         case RecoveryPoint():
             names += [found.spec.volume_id, found.status.volume_name]
     return set(filter(None, names))
@@ -91,7 +92,8 @@ def cell_of(raw: Raw, column: Column) -> str:
 
 def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
     """Return an object's cells by column name, with what JSONPath cannot express: whether a lock has expired or a
-    status is out of date, and that `spec.at` makes a bank read-only. Locks are included even without `wide`."""
+    status is out of date, that `spec.at` makes a bank read-only, and the PVC of a drill. Locks are included even
+    without `wide`."""
     found, cells = view_by_kind(raw), {}
     for column in COLUMNS[raw["kind"]]:
         if column is LOCKED_UNTIL_COLUMN and isinstance(found, VolumeBackup | RecoveryPoint):
@@ -100,6 +102,8 @@ def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
             spec = found.spec
             cells[column.name] = AccessMode.READ_ONLY.value if is_read_only(spec) else cell_of(raw, column)
             cells |= {"Lock": format_lock_setting(spec), "At": format_exact_time(spec.at) if spec.at else ""}
+        elif column.name == "PVC" and isinstance(found, VolumeRestore):
+            cells[column.name] = drilled_pvc(found) or cell_of(raw, column)
         elif wide or not column.wide:
             cells[column.name] = cell_of(raw, column)
     if isinstance(found, BackupBank) and why_bank_is_stale(found, datetime.now(UTC)):

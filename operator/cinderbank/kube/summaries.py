@@ -62,6 +62,7 @@ from cinderbank.policy.volume_selection import (
     VolumeIdentity,
     identity_of,
     is_child,
+    is_requested_drill,
     read_run_label,
 )
 from cinderbank.runs.intents import outlives_run
@@ -303,6 +304,7 @@ def _to_child(run: RunView) -> Child | None:
         is_unsupported=run.condition("Ready").reason == "RootDiskUnsupported",
         attempt=attempt,
         identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
+        is_requested=is_drill and is_requested_drill(labels),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         size_gib=(source.size_gib or 0) if source else 0,
         project=sys.intern(status.project or ""),

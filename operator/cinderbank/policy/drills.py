@@ -2,7 +2,7 @@
 
 The newest good backup of a volume is drilled if it was made at least `interval` after the one that was drilled last.
 A drill has the labels of its backup, so nothing of this is stored in the status. And as it is also named after its
-backup, none is created twice.
+backup, none is created twice. A drill that a user has requested counts like the policy's own, but is never deleted here.
 """
 
 from __future__ import annotations
@@ -10,16 +10,17 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import islice
 
 from cinderbank.errors import BAD_DATA_REASONS, format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.schedule import CronSchedule
-from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good_backups
+from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
 MAX_DRILL_BATCH = 20
 """Maximum number of drills to create, and of old ones to delete, per reconciliation."""
+_LONG_AGO = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +73,7 @@ def plan_drills(
     """Decide which drills to create and to delete. With `most_at_once` 0, none is created."""
     # Ignore objects from the future, which were created while the clock was wrong.
     children, drills = ([it for it in objects if it.run_at <= now] for objects in (children, drills))
-    last = last_by_volume(drills)
+    last = _last_drills(drills)
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
         per_volume[child.volume_id].append(child)
@@ -89,8 +90,9 @@ def plan_drills(
     busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
     startable = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
     start = tuple(startable[: max(0, min(MAX_DRILL_BATCH, most_at_once - working))])
-    ended = [it for it in drills if it.state in (ChildState.GOOD, ChildState.FAILED)]
-    kept = {it.name for it in last_by_volume(ended).values()}
+    # The history of the scheduled drills is counted among themselves, so that no requested one displaces them.
+    ended = [it for it in drills if it.state in (ChildState.GOOD, ChildState.FAILED) and not it.is_requested]
+    kept = {it.name for it in _last_drills(ended).values()}
     counts: Counter[tuple[VolumeId, ChildState]] = Counter()
     for it in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
         counts[it.volume_id, it.state] += 1
@@ -103,7 +105,7 @@ def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], w
     """Return the condition Drilled, from the last drill of each selected volume and any that found a difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]
+    last = [each for each in _last_drills(ended).values() if each.volume_id in selected]
     if different:
         message = f"{_format_drills(different)} restored data that differs from the backup"
         return Condition("Drilled", "False", "DrillFoundDifference", message)
@@ -127,6 +129,19 @@ def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], w
         return Condition("Drilled", "Unknown", "NoDrillYet", message)
     message = f"the last drill of each of {len(last)} volumes restored every byte correctly"
     return Condition("Drilled", "True", "DrillsPassed", message)
+
+
+def _last_drills(drills: Iterable[Child]) -> dict[VolumeId, Child]:
+    """Return the drill of each volume's newest drilled backup; of several, the one that was created last."""
+    counted = (each for each in drills if not _is_futile_request(each))
+    in_order = sorted(counted, key=lambda each: (each.run_order, each.created_at or _LONG_AGO))
+    return {each.volume_id: each for each in in_order}
+
+
+def _is_futile_request(drill: Child) -> bool:
+    """Return True for a requested drill that could not run or was canceled. Its user has seen that, and it must neither
+    postpone the scheduled drill nor hide an earlier result."""
+    return drill.is_requested and drill.state is ChildState.FAILED and drill.reason not in BAD_DATA_REASONS
 
 
 def _format_drills(drills: Sequence[Child]) -> str:

@@ -143,6 +143,8 @@ SELECTOR_LABEL = "cinderbank.io/selector"
 """A digest of the selector that chose the volume. It outlasts the status of the policy."""
 REPEAT_LABEL = "cinderbank.io/repeat"
 """`RUN-NUMBER`: the run that this backup retries, and the number of the retry."""
+REQUESTED_DRILL_LABEL = "cinderbank.io/requested-drill"
+"""`true` on a drill of the CLI or the web UI. It has any name. A policy counts it, but never deletes it."""
 
 MAX_NAME_LENGTH = 63
 DRILL_SUFFIX = "-drill"
@@ -247,6 +249,8 @@ class Child:
     """None until it has found its volume."""
     selector: str = ""
     """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
+    is_requested: bool = False
+    """True for a drill with REQUESTED_DRILL_LABEL."""
     is_adopted: bool = False
     """True if the VolumeBackup was created for a backup that already existed in the bank."""
     size_gib: int = 0
@@ -358,13 +362,20 @@ def child_labels(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str
 
 
 def is_child(name: str, labels: Mapping[str, str], *, drill: bool = False) -> bool:
-    """Return True if a policy would give a VolumeBackup, or a drill, this name and these labels."""
+    """Return True if a policy would give a VolumeBackup, or a drill, this name and these labels. A requested drill
+    needs only the labels."""
     policy, volume_id = labels.get(POLICY_LABEL, ""), labels.get(VOLUME_LABEL, "")
     run_at = read_run_label(labels.get(RUN_LABEL, ""))
     if not policy or not volume_id or run_at is None:
         return False
     backup = child_name(policy, VolumeId(volume_id), run_at)
-    return name == (drill_name(backup) if drill else backup)
+    if drill:
+        return name == drill_name(backup) or is_requested_drill(labels)
+    return name == backup
+
+
+def is_requested_drill(labels: Mapping[str, str]) -> bool:
+    return labels.get(REQUESTED_DRILL_LABEL) == "true"
 
 
 RESERVED_LABEL_PREFIXES = ("argocd.argoproj.io/", "app.kubernetes.io/instance", "cinderbank.io/")

@@ -23,6 +23,7 @@ from cinderbank.controllers.policy.backup_presence import LOST, PRESENT, BackupP
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, FreeQuota, ServerFacts, ServerList, VolumeFacts, VolumeId
 from cinderbank.kube.client import create_object, spec_patch
+from cinderbank.kube.drill_records import PVC_ANNOTATION
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
@@ -514,7 +515,9 @@ class PolicyObjects:
             "drill": True,
             **({"target": target} if target else {}),
         }
-        existing = self.create(VOLUME_RESTORE, key, name, spec.template.to_labels(), labels, body)
+        _, _, pvc = (child.identity.claim if child.identity else "").partition("/")
+        annotations = {PVC_ANNOTATION: pvc} if pvc else {}
+        existing = self.create(VOLUME_RESTORE, key, name, spec.template.to_labels(), labels, body, annotations)
         if existing is None or (existing.get("spec") or {}).get("drill") is True:
             return
         # An old CustomResourceDefinition drops the unknown field spec.drill, which leaves an ordinary restore.

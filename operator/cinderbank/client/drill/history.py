@@ -1,0 +1,47 @@
+"""Deletes the requested drills that later ones have made needless. Those of policies and manifests are left alone."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.client.cluster import Cluster
+from cinderbank.errors import Conflict
+from cinderbank.kube.drill_records import DrillResult, drill_result, drilled_pvc, drilled_volume_id, drills_among
+from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.policy.volume_selection import REQUESTED_DRILL_LABEL
+
+KEPT_PER_RESULT = 5
+"""How many passed drills of a PVC or volume are kept, and how many failed ones."""
+
+
+def needless_drills(requested: Sequence[VolumeRestore]) -> list[VolumeRestore]:
+    """Return those of the requested drills of one namespace, given oldest first, that may be deleted."""
+    needless = []
+    newer: Counter[tuple[str, DrillResult]] = Counter()
+    for drill in reversed(requested):
+        if drill.status.completed_at is None or drill.status.different:
+            # It still works, or its status is the only record of the bytes that differ.
+            continue
+        # A PVC gets another volume with each rollback, and stays the same subject.
+        subject = f"pvc/{drilled_pvc(drill)}" if drilled_pvc(drill) else drilled_volume_id(drill)
+        result = drill_result(drill)
+        if result is DrillResult.NOT_TESTED:
+            # It proves nothing about a backup, so it only matters until the next attempt has ended.
+            is_needless = any(newer[subject, each] for each in DrillResult)
+        else:
+            # Counted by result, so that passed drills never displace the evidence of damage, or the reverse.
+            is_needless = newer[subject, result] >= KEPT_PER_RESULT
+        newer[subject, result] += 1
+        if is_needless:
+            needless.append(drill)
+    return needless
+
+
+def delete_old_drills(cluster: Cluster) -> None:
+    """Delete the needless drills of the namespace. Raises what KubeApi raises."""
+    for drill in needless_drills(drills_among(cluster.all(VOLUME_RESTORE, f"{REQUESTED_DRILL_LABEL}=true"))):
+        with suppress(Conflict):  # another object has its name by now
+            cluster.api.delete(cluster.path(dict(drill.raw)), drill.metadata.uid)
