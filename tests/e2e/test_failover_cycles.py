@@ -9,7 +9,7 @@ import time
 import pytest
 
 from cinderbank.ui.lists import build_lists
-from cinderbank.ui.object_cache import to_cached_object
+from cinderbank.client.volumes.objects import to_cached_object
 from tests.e2e.test_failback import (
     CREATE_STANDBY,
     LIST_RETAINED,

@@ -10,7 +10,7 @@ from cinderbank.kube.summaries import summarize
 from cinderbank.ui.actions import RestoreForm
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.mutations import MUTATIONS
-from cinderbank.ui.object_cache import to_cached_object
+from cinderbank.client.volumes.objects import to_cached_object
 from tests.life.cluster import copied
 from tests.life.cluster_bank import PARENT, POLICY, RESTORE
 from tests.life.cluster_bank import prepare as prepare_cluster

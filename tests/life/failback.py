@@ -9,7 +9,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BATCH_TAG
 from cinderbank.ui.lists import build_lists
-from cinderbank.ui.object_cache import to_cached_object
+from cinderbank.client.volumes.objects import to_cached_object
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop
 from tests.life.claim_events import BY_LABEL

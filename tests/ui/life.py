@@ -23,7 +23,7 @@ from cinderbank.kube.paths import object_path  # noqa: E402
 from cinderbank.mappings import deep_merge  # noqa: E402
 from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
-from cinderbank.ui.object_cache import to_cached_object  # noqa: E402
+from cinderbank.client.volumes.objects import to_cached_object  # noqa: E402
 from tests.life.cluster import copied  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
 from tests.life.site import Site  # noqa: E402

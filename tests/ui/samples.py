@@ -128,6 +128,7 @@ def policy(volumes: dict[str, float | None], *, suspend: bool = False, fault: st
     template = {"spec": {"cloudCredentialsRef": CREDENTIALS, "bankRef": MAIN}}
     spec = {"schedule": "@daily", "selector": {"volumeNames": ["*"]}, "template": template, "rpo": "26h"}
     status = {"volumes": listed(volumes), "volumesSelected": len(volumes), "nextRunTime": ago(-20), **status}
+    status.setdefault("unprotected", {"count": 0})
     return sample("VolumeBackupPolicy", "nightly", 999, {**spec, "suspend": suspend}, status, fault)
 
 

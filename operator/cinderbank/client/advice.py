@@ -187,11 +187,11 @@ def _complete_init(raw: Raw, command: re.Match[str]) -> str:
     """Complete an `init` command, so that it changes the bank or the Secret of this object and no other."""
     subject = view_by_kind(raw)
     cloud = credentials_of(raw) if "--clouds-file" in command[0] else ""
-    given = {"--bank": _bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
+    given = {"--bank": bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
     return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 
 
-def _bank_of(subject: ResourceView) -> str:
+def bank_of(subject: ResourceView) -> str:
     if isinstance(subject, BackupBank):
         return subject.metadata.name
     if isinstance(subject, VolumeBackupPolicy):
@@ -202,10 +202,16 @@ def _bank_of(subject: ResourceView) -> str:
     return subject.spec.bank_ref.name
 
 
+def is_seen(subject: ResourceView) -> bool:
+    """Return True if an operator has written a status for the object."""
+    if isinstance(subject, RecoveryPoint):
+        return True
+    return bool(subject.status.observed_generation or subject.condition("Ready").observed_generation)
+
+
 def _status_reasons(subject: ResourceView, now: datetime) -> Iterator[tuple[StatusVerdict, str, str]]:
     ready = subject.condition("Ready")
-    is_seen = isinstance(subject, RecoveryPoint) or subject.status.observed_generation or ready.observed_generation
-    if not is_seen and now - (subject.metadata.creation_timestamp or now) > FIRST_STATUS_TIMEOUT:
+    if not is_seen(subject) and now - (subject.metadata.creation_timestamp or now) > FIRST_STATUS_TIMEOUT:
         yield StatusVerdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
     if isinstance(subject, BackupBank) and (message := why_bank_is_stale(subject, now)):
         yield StatusVerdict.PROBLEM, "NotSeen", message

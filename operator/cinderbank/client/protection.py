@@ -15,8 +15,11 @@ from cinderbank.kube.objects import Raw
 
 PROTECTED = "Protected"
 NOT_CONFIRMED = "NotConfirmed"
+NOT_CINDER = "NotCinder"
+UNBOUND = "Unbound"
+PVC_LOST = "PVCLost"
 HARMLESS_STATES = frozenset(
-    {PROTECTED, NAMESPACE_SUSPENDED, "NoBackupYet", "Excluded", "NamespaceNotSelected", "NotCinder", "Unbound"}
+    {PROTECTED, NAMESPACE_SUSPENDED, "NoBackupYet", "Excluded", "NamespaceNotSelected", NOT_CINDER, UNBOUND}
 )
 """The states of a PVC that need no action. Any other one, such as a reason of a newer operator, is a problem."""
 

@@ -33,6 +33,11 @@ def pvc_path(namespace: str, name: str = "") -> str:
     return f"{namespace_path(namespace)}/persistentvolumeclaims/{quote(name, safe='')}".rstrip("/")
 
 
+def pvcs_path(namespace: str | None) -> str:
+    """Return the path of the PVCs of a namespace, or of all."""
+    return "/api/v1/persistentvolumeclaims" if namespace is None else pvc_path(namespace)
+
+
 def persistent_volume_path(name: str = "") -> str:
     return f"/api/v1/persistentvolumes/{quote(name, safe='')}".rstrip("/")
 

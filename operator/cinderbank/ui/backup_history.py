@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from cinderbank.api.bank_check import CheckLevel
 from cinderbank.api.view import BankCheck, VolumeRestore
-from cinderbank.ui.object_cache import CachedObject, unix_time
+from cinderbank.client.volumes.objects import CachedObject, unix_time
 
 DAY_SECONDS = 86400
 PROOFS = ("consistent", "checked", "drilled")

@@ -10,7 +10,7 @@ from cinderbank.api.view import ClusterBackupBank, raw_json
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.staleness import why_cluster_bank_is_stale
 from cinderbank.kube.objects import Raw
-from cinderbank.ui.object_cache import CachedObject
+from cinderbank.client.volumes.objects import CachedObject
 
 
 def cluster_bank_row(item: CachedObject, now: datetime) -> Raw:

@@ -19,7 +19,7 @@ from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.ui.object_cache import to_cached_object
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
 
 

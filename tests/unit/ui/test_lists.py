@@ -7,7 +7,7 @@ import pytest
 from cinderbank import lineage
 from cinderbank.kube.summaries import summarize
 from cinderbank.ui.lists import Lists, build_lists
-from cinderbank.ui.object_cache import to_cached_object
+from cinderbank.client.volumes.objects import to_cached_object
 from tests.stage.namespace import Object
 from tests.ui.samples import (
     MAIN,
@@ -123,13 +123,13 @@ def test_the_state_and_the_next_run_of_a_policy(found: Object, state: str, in_ho
     assert row["nextRun"] == (0 if in_hours is None else NOW.timestamp() + in_hours * 3600)
 
 
-def test_the_view_of_one_volume_has_no_backup_of_another_namespace() -> None:
-    twin = GOOD | {"metadata": GOOD["metadata"] | {"namespace": "other"}}
-    found, key = lists(GOOD, twin, backup("logs", 2)), ("shop", GOOD["spec"]["source"]["volumeID"])
-    for name in ("volumes", "backups"):
-        assert [(row["namespace"], row["volume"]) for row in found.page(name, "", 0, 9, key)["rows"]] == [
-            ("shop", "db")
-        ]
+def test_the_view_of_one_volume_has_one_row_and_the_backups_of_all_namespaces() -> None:
+    other = backup("db", 5)
+    other["metadata"]["namespace"] = "other"
+    found, key = lists(GOOD, other, backup("logs", 2)), ("shop", volume_id("db"))
+    for name, namespaces in (("volumes", ["shop"]), ("backups", ["shop", "other"])):
+        rows = found.page(name, "", 0, 9, key)["rows"]
+        assert [(row["namespace"], row["volume"]) for row in rows] == [(each, "db") for each in namespaces]
 
 
 def test_one_reason_is_one_problem() -> None:
@@ -172,11 +172,14 @@ def test_what_is_newer_than_the_offered_backup_is_named():
         assert why in warning
 
 
-def test_a_replaced_volume_points_to_the_restored_one():
+@pytest.mark.parametrize(("name", "is_named"), [("db", True), ("db-restored", False)])
+def test_a_volume_points_to_a_restored_one_only_if_that_has_its_name(name, is_named):
     restored = point("restored-1", 0)
-    restored["status"]["lineage"] = lineage.restored_volume_metadata(GOOD["status"]["source"]["volumeID"], {}, NOW)
-    said = {row["volume"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
-    assert restored["spec"]["backupID"] in said["db"] and not said["restored-1"]
+    restored["status"]["volumeName"] = name
+    restored["status"]["lineage"] = lineage.restored_volume_metadata(volume_id("db"), {}, NOW)
+    said = {row["volumeID"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
+    assert (restored["spec"]["backupID"] in said[volume_id("db")]) == is_named
+    assert not said[volume_id("restored-1")]
 
 
 def folding(found: Lists) -> list[tuple[str, bool]]:

@@ -34,7 +34,8 @@ def test_the_verdict_replaces_what_the_backups_suggest(case: str) -> None:
     state, severity, *objects = CASES[case]
     found = lists(*LOOKS_GOOD, *objects)
     [row] = [row for row in found.rows["volumes"] if row["volumeID"] == volume_id("db")]
-    assert (row["state"], row["severity"], row["claim"]) == (state, severity, "shop/db")
+    assert (row["state"], row["severity"]) == (state, severity)
+    assert row["claim"] == ("" if case == "not the PVC's volume" else "shop/db")
     assert bool(found.counts["protected"]) == (severity == "good")
     assert ("NotSeen" in [row["reason"] for row in found.rows["problems"]]) == case.startswith("stopped")
 

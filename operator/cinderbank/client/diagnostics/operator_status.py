@@ -16,8 +16,15 @@ APP_SELECTOR = "app.kubernetes.io/name=cinderbank"
 
 def find_operators(cluster: Cluster) -> list[Raw]:
     """Return the Deployments of the operators that serve this namespace."""
-    found = cluster.api.list_all("/apis/apps/v1/deployments", APP_SELECTOR)
-    return [raw for raw in found if cluster.namespace in (read_setting(raw, "NAMESPACES") or [cluster.namespace])]
+    return [raw for raw in list_operators(cluster) if serves(raw, cluster.namespace)]
+
+
+def list_operators(cluster: Cluster) -> list[Raw]:
+    return list(cluster.api.list_all("/apis/apps/v1/deployments", APP_SELECTOR))
+
+
+def serves(deployment: Raw, namespace: str) -> bool:
+    return namespace in (read_setting(deployment, "NAMESPACES") or [namespace])
 
 
 def read_setting(deployment: Raw, name: str) -> list[str]:
