@@ -81,6 +81,7 @@ nav:
     - Custom resources: reference/custom-resources.md
     - Condition reasons: reference/reasons.md
     - Metrics: reference/metrics.md
+    - List of volumes: reference/volumes.md
     - Web UI: reference/web-ui.md
     - Python API: reference/python.md
   - Installation:

@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from cinderbank.ui.lists import build_lists
 from cinderbank.client.volumes.objects import to_cached_object
+from cinderbank.ui.lists import build_lists
 from tests.e2e.test_failback import (
     CREATE_STANDBY,
     LIST_RETAINED,

@@ -18,9 +18,10 @@ from cinderbank.errors import CinderbankError, SourceGone
 from cinderbank.kube.paths import GROUP_VERSION_PATH
 from cinderbank.model import API_VERSION, GROUP, VERSION
 from tests.fakes.http_server import LoopbackServer
-from tests.fakes.kube import FakeKube, Object
+from tests.fakes.kube import FakeKube, Object, _selects
 
 PLURALS = {each.plural for each in RESOURCES} | {"configmaps", "deployments", "events", "persistentvolumeclaims"}
+PLURALS |= {"clusterbackupbanks", "persistentvolumes"}
 VERSION_OF_GROUP = {"groupVersion": API_VERSION, "version": VERSION}
 DISCOVERY = {
     "/api": {"versions": ["v1"]},
@@ -53,6 +54,8 @@ class WatchedKube(FakeKube):
         """The HTTP status for each new request, by namespace. A watch that is open continues, as a real one does."""
         self.refused_plurals: dict[str, int] = {}
         """The same, by the plural of a kind."""
+        self.requests: list[str] = []
+        """The path of each request."""
 
     def put(self, path: str, body: Mapping[str, Any]) -> Object:
         return self._tell("ADDED", path, super().put(path, body))
@@ -67,11 +70,11 @@ class WatchedKube(FakeKube):
             self.changed.notify_all()
         return found
 
-    def page(self, collection: str, limit: int, token: str) -> Object:
+    def page(self, collection: str, limit: int, token: str, labels: str = "") -> Object:
         """All pages have the version of the first, so that a watch tells what has changed between them."""
         version, _, after = (token or str(len(self.changes))).partition(":")
         names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], collection))
-        rest = [path for path in names if path > after]
+        rest = [path for path in names if path > after and _selects(labels, self.objects[path])]
         more = {"continue": f"{version}:{rest[limit - 1]}"} if len(rest) > limit else {}
         metadata = {"resourceVersion": version, **more}
         items = [self.objects[path] for path in rest[:limit]]
@@ -80,7 +83,8 @@ class WatchedKube(FakeKube):
 
 def _is_in(own: str, asked: str) -> bool:
     """True if `asked` is the collection `own` of one namespace, or the same of all namespaces."""
-    return asked in (own, f"{GROUP_VERSION_PATH}/{own.rpartition('/')[2]}")
+    plural = own.rpartition("/")[2]
+    return asked in (own, f"{GROUP_VERSION_PATH}/{plural}", f"/api/v1/{plural}")
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -93,6 +97,7 @@ class _Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = dict(parse_qsl(url.query))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        self.kube.requests.append(url.path)
         of_kind = next(filter(None, map(self.kube.refused_plurals.get, url.path.split("/"))), None)
         if status := self.kube.refused.get(url.path.partition("/namespaces/")[2].partition("/")[0], of_kind):
             self._send(status, json.dumps({"kind": "Status", "code": status, "message": "refused"}))
@@ -119,7 +124,8 @@ class _Handler(BaseHTTPRequestHandler):
             if path in DISCOVERY:
                 return DISCOVERY[path]
             if path.rpartition("/")[2] in PLURALS:
-                return self.kube.page(path, int(query.get("limit", 500)), query.get("continue", ""))
+                limit = int(query.get("limit", len(self.kube.objects)))
+                return self.kube.page(path, limit, query.get("continue", ""), query.get("labelSelector", ""))
             if (found := self.kube.get(path)) is None:
                 raise SourceGone(f"{path} is not there")
             return found

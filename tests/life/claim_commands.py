@@ -10,12 +10,12 @@ import urllib3
 
 from cinderbank.client import cluster
 from cinderbank.client.diagnostics.doctor import examine_objects
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.ui.lists import build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.forks import in_fork

@@ -4,13 +4,13 @@ import pytest
 
 from cinderbank.api.kinds import PLURALS
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.summaries import summarize
 from cinderbank.ui.actions import RestoreForm
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.mutations import MUTATIONS
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.life.cluster import copied
 from tests.life.cluster_bank import PARENT, POLICY, RESTORE
 from tests.life.cluster_bank import prepare as prepare_cluster

@@ -6,10 +6,10 @@ import re
 from contextlib import contextmanager
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BATCH_TAG
 from cinderbank.ui.lists import build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop
 from tests.life.claim_events import BY_LABEL

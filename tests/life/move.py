@@ -7,11 +7,11 @@ import json
 from functools import partial
 
 from cinderbank.client.advice import is_reserved
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.ui.lists import build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster import Killed, copied
 from tests.life.control_plane import PODS

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.option_types import ClusterOptions
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.lineage import root_disk_id
 from cinderbank.ui.lists import build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.ui.protection import BackUp, Protect
 from tests.life import root_disks
 from tests.life.root_disks import POLICY

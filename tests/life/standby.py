@@ -6,11 +6,11 @@ from functools import partial
 from itertools import count
 
 from cinderbank.api.view import VolumeRestore
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ui.lists import build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.life.claim_commands import Shop
 from tests.life.clock import DAY, MINUTE
 from tests.life.forks import in_fork

@@ -16,6 +16,7 @@ from tests.life.clock import MINUTE, ProcessClock
 clock = ProcessClock(1)
 
 from cinderbank.client.cluster import Cluster  # noqa: E402
+from cinderbank.client.volumes.objects import to_cached_object  # noqa: E402
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
 from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
@@ -23,7 +24,6 @@ from cinderbank.kube.paths import object_path  # noqa: E402
 from cinderbank.mappings import deep_merge  # noqa: E402
 from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
-from cinderbank.client.volumes.objects import to_cached_object  # noqa: E402
 from tests.life.cluster import copied  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
 from tests.life.site import Site  # noqa: E402

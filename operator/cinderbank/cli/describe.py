@@ -22,7 +22,7 @@ from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, find_objects, format_age, next_step_for
 from cinderbank.cli.output.formats import print_json
-from cinderbank.cli.protection_report import verdict_lines
+from cinderbank.cli.protection_report import judge_reports, verdict_lines
 from cinderbank.client.advice import describe_activity, explain_reason, find_problems, policy_remarks
 from cinderbank.client.cluster import describe_credentials, has_ended, title
 from cinderbank.client.diagnostics.operator_status import has_worked_lately, operator_problem
@@ -111,7 +111,7 @@ def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
     if isinstance(resource, BackupBank):
         yield from _describe_sizes(resource)
         yield "Points:", describe_catalog(raw)
-        yield from verdict_lines(list(pvc_verdicts([raw])))
+        yield from verdict_lines(judge_reports(list(pvc_verdicts([raw])), [raw]))
     if all(each.reason != resource.condition("Ready").reason for each in find_problems(raw)):
         yield "State:", describe_activity(raw)
 

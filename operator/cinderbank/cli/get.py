@@ -20,7 +20,7 @@ from cinderbank.cli.cluster_banks import (
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration_arg, list_option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.get_options import GetOptions
-from cinderbank.cli.get_volumes import get_volumes, warn_of_root_disks
+from cinderbank.cli.get_volumes import get_volumes
 from cinderbank.cli.object_lookup import (
     MAX_RECENT,
     SIZE_REMARK,
@@ -31,19 +31,26 @@ from cinderbank.cli.object_lookup import (
     sort_time,
 )
 from cinderbank.cli.output.formats import print_json, print_table, say
-from cinderbank.cli.protection_report import LABEL_WIDTH, print_diverged, print_retained, verdict_lines
+from cinderbank.cli.protection_report import (
+    LABEL_WIDTH,
+    judge_reports,
+    print_diverged,
+    print_retained,
+    verdict_lines,
+    warn_of_root_disks,
+)
 from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
-from cinderbank.client.cluster import KIND_WORDS, Cluster, parse_kind, title
+from cinderbank.client.cluster import KIND_WORDS, KINDS, Cluster, title
 from cinderbank.client.cluster_banks import cluster_bank_problems
 from cinderbank.client.protection import HARMLESS_STATES, PvcVerdict, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
 from cinderbank.client.staleness import why_bank_is_stale
-from cinderbank.errors import Forbidden, SourceGone
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
-_KINDS = (*KIND_WORDS.values(), "cbank", "volume")
+_KINDS = (*KIND_WORDS.values(), "cbank", "volume", "pvc")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +58,8 @@ class _Overview:
     """What `get` shows besides the objects if no kind is given."""
 
     parents: Sequence[Raw] = ()
-    verdicts: Sequence[PvcVerdict] = ()
-    """Of the namespaces for which no ClusterBackupBank is shown."""
+    verdicts: Sequence[tuple[PvcVerdict, str]] = ()
+    """With their reasons. Of the namespaces for which no ClusterBackupBank is shown."""
     retained: Sequence[Retained] = ()
 
 
@@ -88,15 +95,18 @@ def get(arguments: GetOptions) -> int:
     """List volumes, backups, restores and other objects, with the newest last.
 
     `get points` lists RecoveryPoints, which are the backups of all sites in a bank.
-    `get volumes` lists the volumes in the cloud and in the bank, each with its
-    policies and its newest backup. Without KIND, the command lists the newest
-    objects, all objects that have a problem, the PVCs that a ClusterBackupBank
-    does not protect, and the volumes that rollbacks have retained. With -A, it also
-    lists the ClusterBackupBanks (cbank).
+    `get volumes` lists each PVC and each other volume in the cloud and in the bank,
+    with its protection, last backup, last drill, size and policies. `get pvc` lists
+    only the PVCs. With -A, both read only the cluster (docs/reference/volumes.md).
+
+    Without KIND, the command lists the newest objects, all objects that have a
+    problem, the PVCs that a ClusterBackupBank does not protect, and the volumes that
+    rollbacks have retained. With -A, it also lists the ClusterBackupBanks (cbank).
 
     Examples:
       cinderbank get
       cinderbank get volumes
+      cinderbank get volumes -A --problems
       cinderbank get volumes --max-age 26h --exclude 'scratch-*'
       cinderbank get points db
     """
@@ -105,7 +115,9 @@ def get(arguments: GetOptions) -> int:
         return get_volumes(names, arguments)
     if word.lower() in CLUSTER_BANK_WORDS:
         return show_cluster_banks(names, arguments, selector=arguments.selector, only_problems=arguments.problems)
-    kinds = [parse_kind(word)] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]
+    if word and word.lower() not in KINDS:
+        raise InvalidSpec(f"{word!r} is not a kind; the kinds are: {', '.join(_KINDS)}")
+    kinds = [KINDS[word.lower()]] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]
     cluster = cluster_of(arguments)
     listed = _list_objects(cluster, kinds, arguments)
     found = [raw for raw in listed if not names or names & names_of(raw)]
@@ -118,8 +130,7 @@ def get(arguments: GetOptions) -> int:
                 say(prefix + describe_catalog(bank))
     if missing := names.difference(*map(names_of, found)):
         raise SourceGone(f"no {KIND_WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
-    banks = [raw for raw in listed if raw["kind"] == BACKUP_BANK]
-    overview = _Overview() if word else _read_overview(cluster, banks, arguments)
+    overview = _Overview() if word else _read_overview(cluster, listed, arguments)
     if arguments.output == "json":
         optional = {"clusterBanks": overview.parents, "retainedVolumes": [each.to_row() for each in overview.retained]}
         print_json({"items": list(map(_with_locked_until, found))} | {key: it for key, it in optional.items() if it})
@@ -136,15 +147,13 @@ def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: GetOptions)
             found += sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=sort_time)
     except Forbidden as error:
         if arguments.all_namespaces:
-            error.message = (
-                "Kubernetes does not let you list the objects of all namespaces. Omit --all-namespaces (-A) to see"
-                f" namespace {cluster.namespace}, or choose another one with --namespace"
-            )
+            error.message = cluster.all_namespaces_refusal
         raise
     return found
 
 
-def _read_overview(cluster: Cluster, banks: list[Raw], arguments: GetOptions) -> _Overview:
+def _read_overview(cluster: Cluster, listed: list[Raw], arguments: GetOptions) -> _Overview:
+    banks = [raw for raw in listed if raw["kind"] == BACKUP_BANK]
     everywhere = arguments.all_namespaces
     parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK, arguments.selector)) if everywhere else []
     if parents:
@@ -152,12 +161,11 @@ def _read_overview(cluster: Cluster, banks: list[Raw], arguments: GetOptions) ->
     if arguments.problems:
         parents = [raw for raw in parents if cluster_bank_problems(raw)]
     now = datetime.now(UTC)
-    verdicts = [] if parents else best_verdicts(banks, now)
+    verdicts = [] if parents else judge_reports(best_verdicts(banks, now), listed)
     if not arguments.problems:
         return _Overview(parents, verdicts, find_retained(cluster, banks, everywhere=everywhere))
-    return _Overview(
-        parents, [each for each in verdicts if each.state(now) not in HARMLESS_STATES or each.pvc.has_earlier_backups]
-    )
+    problems = [(it, reason) for it, reason in verdicts if reason not in HARMLESS_STATES or it.pvc.has_earlier_backups]
+    return _Overview(parents, problems)
 
 
 def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, namespace: str) -> None:
@@ -181,6 +189,8 @@ def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, 
     print_retained(overview.retained)
     warn_of_root_disks(found)
     _explain_banks(banks)
+    if overview.parents:
+        say(f"{suggest(arguments, 'get', 'volumes', '-A')} lists every PVC with its last backup.")
     if not (found or has_summary):
         say(f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {namespace}'}.")
     elif count := sum(map(needs_attention, found)):

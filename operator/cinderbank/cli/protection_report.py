@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
 
-from cinderbank.api.view import BackupBank
+from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.cli.cluster import print_labeled
+from cinderbank.cli.output.formats import say
 from cinderbank.client.protection import PROTECTED, PvcVerdict, recovery_command
 from cinderbank.client.pvc.retained_volumes import Retained
+from cinderbank.client.root_disks import left_out_warning
+from cinderbank.client.volumes.health import Health
+from cinderbank.client.volumes.objects import to_cached_object
+from cinderbank.client.volumes.verdicts import judge_report
 from cinderbank.errors import format_names
+from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.size_format import format_binary_size
 
 LABEL_WIDTH = 17
@@ -39,17 +45,29 @@ def recreated_lines(pvcs: Iterable[tuple[str, str, str]]) -> Iterator[Line]:
         yield "May be empty:", f"{labels}: an earlier PVC of this name has backups. `{command}` brings them back."
 
 
-def verdict_lines(verdicts: Sequence[PvcVerdict]) -> list[Line]:
-    """Return what a team needs to know of the operator's verdicts on its PVCs."""
-    now = datetime.now(UTC)
-    protected = [each for each in verdicts if each.state(now) == PROTECTED]
-    others = [each for each in verdicts if each.state(now) != PROTECTED]
-    recreated = [each for each in verdicts if each.pvc.has_earlier_backups]
+def judge_reports(reports: Sequence[PvcVerdict], objects: Iterable[Raw]) -> list[tuple[PvcVerdict, str]]:
+    """Return each of the operator's reports with the reason of its verdict, which `objects` may contradict."""
+    if not reports:
+        return []
+    now = time.time()
+    health = Health(map(to_cached_object, objects), now)
+    return [(each, judge_report(each, health, now).reason) for each in reports]
+
+
+def verdict_lines(verdicts: Sequence[tuple[PvcVerdict, str]]) -> list[Line]:
+    """Return what a team needs to know of the verdicts on its PVCs."""
+    recreated = [each for each, _ in verdicts if each.pvc.has_earlier_backups]
     return [
-        ("Protected:", format_names([each.label for each in protected])),
-        *not_protected_lines((each.label, each.state(now)) for each in others),
+        ("Protected:", format_names([each.label for each, reason in verdicts if reason == PROTECTED])),
+        *not_protected_lines((each.label, reason) for each, reason in verdicts if reason != PROTECTED),
         *recreated_lines((each.bank.metadata.name, each.namespace, each.pvc.name) for each in recreated),
     ]
+
+
+def warn_of_root_disks(objects: Iterable[Raw]) -> None:
+    for raw in objects:
+        if raw["kind"] == VOLUME_BACKUP_POLICY and (warning := left_out_warning(VolumeBackupPolicy(raw))):
+            say(f"Warning: {warning}")
 
 
 def print_diverged(banks: Iterable[BackupBank]) -> None:

@@ -155,6 +155,13 @@ class Cluster:
     def outages(self) -> Outages:
         return self.api.outages
 
+    @property
+    def all_namespaces_refusal(self) -> str:
+        return (
+            "Kubernetes does not let you list the objects of all namespaces. Omit --all-namespaces (-A) to see"
+            f" namespace {self.namespace}, or choose another one with --namespace"
+        )
+
     def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
         """Yield the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
         try:

@@ -99,6 +99,11 @@ class KubeApi:
         for page in self.pages(path, label_selector, field_selector):
             yield from page.get("items", ())
 
+    def list_at_once(self, path: str, label_selector: str = "") -> list[dict[str, Any]]:
+        """Return the matching objects with one request, however many there are. Also raises SourceGone."""
+        query = [("labelSelector", label_selector)] if label_selector else []
+        return list(self._request("GET", path, query=query).get("items") or ())
+
     def pages(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
         """Like `list_all`, but yields the pages. Their metadata has the resourceVersion for `watch`."""
         base_query = [("limit", str(LIST_PAGE_SIZE))]

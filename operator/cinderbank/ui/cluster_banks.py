@@ -9,8 +9,8 @@ from datetime import datetime
 from cinderbank.api.view import ClusterBackupBank, raw_json
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.staleness import why_cluster_bank_is_stale
-from cinderbank.kube.objects import Raw
 from cinderbank.client.volumes.objects import CachedObject
+from cinderbank.kube.objects import Raw
 
 
 def cluster_bank_row(item: CachedObject, now: datetime) -> Raw:

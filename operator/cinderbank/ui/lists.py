@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
-from typing import Any, NamedTuple
+from typing import Any
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.bank_status import CatalogStatus
@@ -21,14 +20,9 @@ from cinderbank.api.view import (
     VolumeRestore,
     VolumeStandby,
     or_empty,
-    raw_json,
     view_by_kind,
 )
-from cinderbank.api.volume_backup_policy import UnprotectedStatus
-from cinderbank.bank.catalog.backup import Backup
-from cinderbank.bank.catalog.selector import limit_warnings, skip_warnings, superseded_warnings
 from cinderbank.client.advice import describe_activity, find_problems, kind_word
-from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.catalog.sync import can_request_sync
 from cinderbank.client.cluster import KIND_WORDS
 from cinderbank.client.object_lock import format_lock_setting
@@ -37,6 +31,13 @@ from cinderbank.client.policy.updates import is_default_policy, manager_of
 from cinderbank.client.pvc.retained_volumes import retained_volumes
 from cinderbank.client.root_disks import left_out_warning
 from cinderbank.client.staleness import why_bank_is_stale
+from cinderbank.client.volumes.backups import LATE_SECONDS
+from cinderbank.client.volumes.objects import CachedObject, unix_time, whole_objects
+from cinderbank.client.volumes.overview import NO_SURROUNDINGS, Overview, build_overview
+from cinderbank.client.volumes.pvcs import Surroundings
+from cinderbank.client.volumes.summaries import VolumeSummary
+from cinderbank.client.volumes.volume import Volume
+from cinderbank.errors import format_names
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -50,18 +51,9 @@ from cinderbank.kube.objects import (
     Name,
     Raw,
 )
-from cinderbank.kube.summaries import rpo_seconds
-from cinderbank.lineage import RESTORED_FROM
 from cinderbank.runs.state import TERMINAL_PHASES
 from cinderbank.ui.backup_history import Verifications, daily_history
 from cinderbank.ui.cluster_banks import cluster_bank_problems, cluster_bank_row
-from cinderbank.client.volumes.backups import LATE_SECONDS
-from cinderbank.client.volumes.objects import CachedObject, unix_time, whole_objects
-from cinderbank.client.volumes.overview import NO_SURROUNDINGS, Overview, build_overview
-from cinderbank.client.volumes.pvcs import Surroundings
-from cinderbank.client.volumes.summaries import VolumeSummary
-from cinderbank.client.volumes.volume import Volume
-from cinderbank.errors import format_names
 
 Row = dict[str, Any]
 
@@ -157,7 +149,7 @@ def _volume_row(volume: Volume, overview: Overview) -> Row:
         "namespace": volume.namespace,
         "volumeID": volume.volume_id,
         "volume": volume.name,
-        "claim": volume.claim,
+        "claim": volume.pvc_label,
         "own": volume.is_own,
         "state": volume.verdict.label,
         "severity": volume.verdict.severity,
@@ -176,7 +168,7 @@ def _volume_row(volume: Volume, overview: Overview) -> Row:
 def _notes(overview: Overview) -> Iterator[str]:
     yield from (each.message for each in overview.gaps)
     yield from overview.notes
-    if names := [f"{each.claim} ({each.verdict.reason})" for each in overview.pvcs if not each.volume_id]:
+    if names := [f"{each.pvc_label} ({each.verdict.reason})" for each in overview.pvcs if not each.volume_id]:
         yield f"No Cinder volume is known for these PVCs: {format_names(names)}."
 
 

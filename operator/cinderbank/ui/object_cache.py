@@ -7,41 +7,14 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
-from datetime import datetime
-from typing import NamedTuple
 
-from cinderbank import lineage
 from cinderbank.api.kinds import PLURALS
-from cinderbank.api.run_status import PvcStatus, RunStatus, SourceVolume
-from cinderbank.api.view import (
-    BackupBank,
-    BankCheck,
-    ClusterBackupBank,
-    RecoveryPoint,
-    ResourceView,
-    TaskView,
-    VolumeBackup,
-    VolumeRestore,
-    or_empty,
-    view_by_kind,
-)
-from cinderbank.api.volume_backup import PvcSource
-from cinderbank.bank.catalog.backup import Backup
-from cinderbank.client.advice import find_problems
-from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved_errors
-from cinderbank.client.root_disks import server_of_root_disk
 from cinderbank.client.volumes.objects import CachedObject, to_cached_object
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
-from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
-from cinderbank.kube.summaries import child_of
-from cinderbank.lineage import CONSISTENT_TAG
-from cinderbank.policy.volume_selection import POLICY_LABEL
-from cinderbank.time_format import parse_time_or_none
 from cinderbank.ui.retained_cache import RetainedCache
 
 WATCH_SECONDS = 10

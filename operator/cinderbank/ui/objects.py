@@ -15,11 +15,11 @@ from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.rollback_target import require_still_free
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.retry import plan_retries
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
 
 

@@ -26,12 +26,12 @@ from cinderbank.client.policy.specs import (
     selector_of,
 )
 from cinderbank.client.root_disks import ROOT_DISK_COST, is_root_disk
+from cinderbank.client.volumes.summaries import VolumeSummary
 from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.client import LIST_PAGE_SIZE
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import pvc_path
 from cinderbank.runs.transport.traits import traits_of
-from cinderbank.client.volumes.summaries import VolumeSummary
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
 from cinderbank.ui.policies import format_next_runs

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
+from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.kube.summaries import summarize
 from cinderbank.ui.lists import Lists, build_lists
-from cinderbank.client.volumes.objects import to_cached_object
 from tests.stage.namespace import Object
 from tests.ui.samples import (
     MAIN,

@@ -10,7 +10,7 @@ from typing import TypedDict
 from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.view import BackupBank, or_empty, raw_json
 from cinderbank.bank.catalog.backup import Backup, VolumeKey
-from cinderbank.bank.catalog.selector import group_by_volume, limit_warnings, skip_warnings, superseded_warnings
+from cinderbank.bank.catalog.selector import limit_warnings, skip_warnings, superseded_warnings
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.volumes.objects import ByKind, CachedObject, unix_time
 from cinderbank.facts import RunWarning
@@ -131,15 +131,19 @@ def _complete_catalogs(banks: Sequence[CachedObject], points: Iterable[CachedObj
             yield name, unix_time(status.last_sync_time) - LATE_SECONDS
 
 
-def find_successions(by_bank: Mapping[Name, list[Backup]]) -> Successions:
-    return {bank: _successions_in(backups) for bank, backups in by_bank.items()}
+def find_successions(rows: Sequence[BackupRow], by_bank: Mapping[Name, list[Backup]]) -> Successions:
+    """Compare only the volumes of one PVC or name, as their newest backups have it. Another copy replaces nothing."""
+    names: dict[VolumeKey, str] = {}
+    for row in rows:
+        if name := row["claim"] or row["volume"]:
+            names.setdefault((row["site"], row["volumeID"]), name)
+    return {bank: _successions_in(backups, names) for bank, backups in by_bank.items()}
 
 
-def _successions_in(backups: Sequence[Backup]) -> dict[VolumeKey, RunWarning]:
-    """Compare only the volumes of one PVC or name. A copy with another name replaces nothing."""
-    namesakes: dict[object, list[Backup]] = defaultdict(list)
-    for own in group_by_volume(backups).values():
-        namesakes[own[0].claim or own[0].name] += own
+def _successions_in(backups: Sequence[Backup], names: Mapping[VolumeKey, str]) -> dict[VolumeKey, RunWarning]:
+    namesakes: dict[str, list[Backup]] = defaultdict(list)
+    for backup in backups:
+        namesakes[names.get(backup.volume, "")].append(backup)
     found: dict[VolumeKey, RunWarning] = {}
     for group in namesakes.values():
         if any(each.is_restored for each in group):

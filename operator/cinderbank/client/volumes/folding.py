@@ -18,16 +18,16 @@ from cinderbank.client.volumes.volume import Volume
 def fold_volumes(volumes: Sequence[Volume], successions: Successions, listed_projects: Collection[str]) -> list[Volume]:
     """Return the volumes with `is_replaced`, `is_folded` and `others`. `listed_projects` are the namespaces whose
     project is known to have no further volumes."""
-    by_claim: dict[str, list[Volume]] = defaultdict(list)
+    by_label: dict[str, list[Volume]] = defaultdict(list)
     for volume in volumes:
-        by_claim[volume.claim].append(volume)
+        by_label[volume.pvc_label].append(volume)
     found = []
-    for volume in by_claim.pop("", ()):
+    for volume in by_label.pop("", ()):
         # Only Cinder can tell the original from a restored copy of the same name that is used beside it.
         is_gone = volume.namespace in listed_projects and not volume.summary.is_in_project
         is_replaced = _has_successor(volume, successions) and (is_gone or not volume.is_own)
         found.append(replace(volume, is_replaced=is_replaced))
-    for namesakes in by_claim.values():
+    for namesakes in by_label.values():
         found += _fold_pvc(namesakes, successions)
     return found
 
@@ -63,8 +63,10 @@ def _is_in_use(volume: Volume) -> bool:
 def _without_pvc(volume: Volume, bound: Volume) -> Volume:
     """Return a volume whose backups name a PVC that has another one. Its verdict must not pass for that of the PVC."""
     if volume.verdict.reason == PROTECTED and bound.pvc and bound.pvc.report:
-        return replace(volume, claim="", verdict=Verdict.of(NOT_CONFIRMED, f"PVC {bound.claim} has another volume"))
-    return replace(volume, claim="")
+        return replace(
+            volume, pvc_label="", verdict=Verdict.of(NOT_CONFIRMED, f"PVC {bound.pvc_label} has another volume")
+        )
+    return replace(volume, pvc_label="")
 
 
 def _has_taken_over(bound: Volume, earlier: Volume) -> bool:

@@ -88,7 +88,7 @@ def build_overview(items: Iterable[CachedObject], now: float, surroundings: Surr
     by_kind = group_by_kind(items)
     health = Health(items, now, surroundings.operators)
     backups, by_bank = list_backups(by_kind, now)
-    successions = find_successions(by_bank)
+    successions = find_successions(backups, by_bank)
     records = summarize_volumes(by_kind, backups, surroundings.projects, now)
     pvcs = find_pvcs(by_kind, records, surroundings, now)
 
@@ -131,7 +131,8 @@ class _VolumeBuilder:
         self._drills = last_drills(whole_objects(by_kind[VOLUME_RESTORE]))
         self._records: dict[str, dict[str, VolumeSummary]] = defaultdict(dict)
         for (namespace, volume_id), summary in records.items():
-            self._records[volume_id][namespace] = summary
+            if volume_id:  # an invalid object may lack it
+                self._records[volume_id][namespace] = summary
         self.volume_ids = list(self._records)
         banks = [BackupBank(each.raw) for each in by_kind[BACKUP_BANK]]
         self._served = {each.metadata.namespace for each in banks if each.spec.cluster_bank}
@@ -139,7 +140,7 @@ class _VolumeBuilder:
         self._parents = [ClusterBackupBank(each.raw) for each in by_kind[CLUSTER_BACKUP_BANK]]
 
     def build(self, volume_id: str, pvc: Pvc | None) -> Volume:
-        records = self._records.get(volume_id, {}) if volume_id else {}
+        records = self._records.get(volume_id, {})
         namespaces = sorted(records, key=lambda each: _home_order(each, records[each]))
         if pvc and (pvc.report or not namespaces):
             namespaces.sort(key=lambda each: each != pvc.namespace)
@@ -154,7 +155,7 @@ class _VolumeBuilder:
             volume_id=volume_id,
             namespace=home,
             pvc=pvc,
-            claim=pvc.label if pvc else _former_claim(summary, newest),
+            pvc_label=pvc.label if pvc else _former_pvc(summary, newest),
             summary=summary,
             verdict=self._judge_pvc(pvc, summaries) if pvc else self._judge_volume(volume_id, home, summary, summaries),
             newest=newest,
@@ -213,7 +214,7 @@ def _home_order(namespace: str, summary: VolumeSummary) -> tuple[object, ...]:
     return not is_running, not summary.policies, not summary.has_volume_backup, -newest_at, namespace
 
 
-def _former_claim(summary: VolumeSummary, newest: BackupRow | None) -> str:
+def _former_pvc(summary: VolumeSummary, newest: BackupRow | None) -> str:
     """Return the PVC that the volume's backups name. They are more reliable than Cinder's metadata."""
     if backup := newest or next(iter(summary.counted), None):
         return backup["claim"]

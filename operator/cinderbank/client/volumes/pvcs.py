@@ -40,6 +40,7 @@ class Surroundings:
 class Pvc:
     namespace: str
     name: str
+    uid: str = ""
     volume_id: str = ""
     """Empty if it has no Cinder volume, or if that is not known."""
     lack: str = ""
@@ -99,6 +100,7 @@ def _from_object(
     pvc = Pvc(
         namespace=metadata.namespace,
         name=metadata.name,
+        uid=metadata.uid,
         size_bytes=quantity_bytes(str(size)) if size else None,
         created_at=metadata.creation_timestamp,
         has_first_volume=volume_name == f"pvc-{metadata.uid}",

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.client.cluster import NOT_INSTALLED, Cluster
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.operator_status import list_operators
 from cinderbank.client.volumes.objects import CachedObject, to_cached_object
 from cinderbank.client.volumes.overview import Overview, build_overview
 from cinderbank.client.volumes.pvcs import Surroundings
-from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -35,11 +35,12 @@ def read_overview(
     """Return the volumes of the namespace, or of all. Raises InvalidSpec (not installed), and what KubeApi raises."""
     namespace = None if everywhere else cluster.namespace
     items: list[CachedObject] = []
-    for kind in _REQUIRED_KINDS:
-        listed = cluster.api.get(kind_path(kind, namespace))
-        if listed is None:
-            raise InvalidSpec(NOT_INSTALLED)
-        items += map(to_cached_object, listed["items"])
+    try:
+        for kind in _REQUIRED_KINDS:
+            items += map(to_cached_object, cluster.api.list_at_once(kind_path(kind, namespace)))
+    except SourceGone:
+        cluster.require_installed()
+        raise
     restores = _list_if_allowed(cluster, kind_path(VOLUME_RESTORE, namespace))
     parents = _list_if_allowed(cluster, kind_path(CLUSTER_BACKUP_BANK, None))
     items += map(to_cached_object, (*(restores or ()), *(parents or ())))
@@ -64,7 +65,6 @@ def read_surroundings(cluster: Cluster, *, everywhere: bool) -> Surroundings:
 
 def _list_if_allowed(cluster: Cluster, path: str) -> list[Raw] | None:
     try:
-        listed = cluster.api.get(path)
-    except Forbidden:
+        return cluster.api.list_at_once(path)
+    except (Forbidden, SourceGone):
         return None
-    return None if listed is None else list(listed["items"])

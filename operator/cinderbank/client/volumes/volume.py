@@ -24,7 +24,7 @@ class Volume:
     namespace: str
     """The namespace that backs it up, which need not be that of its PVC."""
     pvc: Pvc | None
-    claim: str
+    pvc_label: str
     """NAMESPACE/NAME of its PVC, or of the PVC that it had. Empty if there is none."""
     summary: VolumeSummary
     """What all namespaces say about it."""
