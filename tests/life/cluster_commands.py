@@ -58,6 +58,18 @@ class Terminal(SharedCluster):
     def team(self, line, code=0):
         return self.admin(line, code, is_team=True)
 
+    def team_lists(self, line, code=0):
+        """Run `get volumes` or `get pvc`. Only these three requests may be refused; they tell an administrator more."""
+        before = len(self.refused)
+        done = self.team(line, code)
+        assert self.refused[before:] == [
+            kind_path(PARENT, None),
+            "/apis/apps/v1/deployments",
+            "/api/v1/persistentvolumes",
+        ]
+        del self.refused[before:]
+        return done
+
 
 def prepare(clock, folder):
     site = Terminal(clock, folder)
@@ -107,7 +119,8 @@ def a_team_backs_up_and_restores(site):
     site.team("restore --pvc data --to-pvc copy --yes --wait")
     assert site.volume("team", "copy").content == "orders"
     assert site.plane.volume_of("copy")["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
-    for line in ("get", "get points", "get volumes", f"delete {name} --yes"):
+    site.team_lists("get volumes")
+    for line in ("get", "get points", f"delete {name} --yes"):
         site.team(line)
     assert not site.refused, site.refused
 

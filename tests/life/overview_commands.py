@@ -31,7 +31,7 @@ def lists_lead_with_the_namespace_and_the_pvc(site):
     assert re.search("Protected: +team/data", site.team("get").out)
     site.add_pvc("team", "logs", "lines", gib=2)
     site.run(2 * MINUTE)
-    rows = json.loads(site.team("get volumes -o json").out)["volumes"]
+    rows = json.loads(site.team_lists("get volumes -o json").out)["volumes"]
     assert [(it["claim"], it["sizeBytes"] >> 30, it["status"], it["protection"], it["policies"]) for it in rows] == [
         ("team/data", 1, "bound", "Protected", ["cluster"]),
         ("team/logs", 2, "bound", "NoBackupYet", ["cluster"]),
@@ -44,10 +44,10 @@ def lists_lead_with_the_namespace_and_the_pvc(site):
 def a_team_checks_the_age_of_its_backups_without_the_cloud(site):
     site.add_pvc("team", "logs", "lines")
     site.run(2 * MINUTE)
-    assert "2 checked, 0 overdue" in site.team("get volumes --max-age 1h").text
-    text = site.team("get volumes --max-age 1m", 1).text
+    assert "2 checked, 0 overdue" in site.team_lists("get volumes --max-age 1h").text
+    text = site.team_lists("get volumes --max-age 1m", 1).text
     assert "PVC team/data" in text and "PVC team/logs" in text and "shop" not in text
-    site.team("get volumes --max-age 5m --exclude data")
+    site.team_lists("get volumes --max-age 5m --exclude data")
     for command in ("backup", "schedule"):
         assert "protects only PVCs" in site.team(f"{command} --all-volumes --server *", 64).text
     assert not site.refused, site.refused
@@ -89,6 +89,7 @@ def a_stopped_operator_is_reported(site):
     assert "NotSeen" in site.team("describe bank/cluster").out
     assert re.search("PROBLEM +bank +bank/cluster: NotSeen", site.team("doctor", 1).out)
     assert set(_states(site).values()) == {"Not confirmed"}
+    assert site.admin("get volumes -A").out.count("NotConfirmed") == 2
     site.run(5 * MINUTE)
     assert not any("NotSeen" in site.admin(line).text for line in lines)
 
@@ -100,7 +101,7 @@ def a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
     [row] = _lists(site).rows["retained"]
     [command] = row["deleteCommands"]
     assert (row["namespace"], row["pvc"], row["volumeID"]) == ("team", "data", old)
-    for done in (site.team("get"), site.team("get volumes"), site.admin("get -A"), site.admin("get cbank")):
+    for done in (site.team("get"), site.team_lists("get volumes"), site.admin("get -A"), site.admin("get cbank")):
         assert command in done.out, done.text
     assert json.loads(site.team("get -o json").out)["retainedVolumes"] == [row]
     assert not site.refused, site.refused
@@ -109,6 +110,31 @@ def a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
     site.kube.merge_patch(persistent_volume_path(name), json.loads(patch))
     site.run(3 * MINUTE)
     assert "retained" not in site.team("get").out and not _lists(site).rows["retained"]
+
+
+def a_pvc_has_one_row_after_rollbacks_and_an_undo(site):
+    volume_ids = {site.volume("team", "data").id}
+    for line in ("rollback", "rollback", "rollback --undo"):
+        site.team(f"{line} --pvc data --yes --wait")
+        site.back_up_all()
+        volume_ids.add(current := site.volume("team", "data").id)
+        [row] = json.loads(site.team_lists("get volumes -o json").out)["volumes"]
+        assert (row["volumeID"], row["protection"]) == (current, "Protected")
+        assert {each["volumeID"] for each in row["otherVolumes"]} == volume_ids - {current}
+    site.add_pvc("shop", "logs", "lines", gib=2)
+    site.run(2 * MINUTE)
+    rows = json.loads(site.admin("get volumes -A -o json").out)["volumes"]
+    assert [(it["claim"], it["protection"], it["sizeBytes"] >> 30, bool(it["newestAt"])) for it in rows] == [
+        ("shop/data", "Protected", 1, True),
+        ("shop/logs", "NoBackupYet", 2, False),
+        ("team/data", "Protected", 1, True),
+    ]
+    assert [it["claim"] for it in json.loads(site.admin("get pvc -A --problems -o json").out)["volumes"]] == [
+        "shop/logs"
+    ]
+    assert "3 checked, 0 overdue" in site.admin("get volumes -A --max-age 26h").text
+    assert _lists(site).counts["protected"] == 2 and _lists(site).counts["atRisk"] == 1
+    assert "Omit --all-namespaces" in site.team("get volumes -A", 66).text
 
 
 def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
@@ -121,6 +147,7 @@ def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
     for done in (
         site.team("get"),
         site.team("get --problems"),
+        site.team_lists("get pvc --problems"),
         site.admin("get -A --problems"),
         site.admin("get cbank"),
     ):
