@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 16887a380e105708
+    cinderbank.io/schema-hash: 81f4f708406a16ff
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1032,6 +1032,11 @@ spec:
                       type: string
                       maxLength: 16
                     maxItems: 64
+              jobImage:
+                description: Container image of the operator's Jobs. `cinderbank files` runs it in the
+                  namespace to read a backup without the bank's credentials.
+                type: string
+                maxLength: 1024
               lastValidationTime:
                 description: When the bank was last validated.
                 type: string

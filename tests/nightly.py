@@ -114,6 +114,7 @@ ALONE = {
         "tests/e2e/test_cluster_bank_tasks.py",
         "tests/e2e/test_cluster_bank_stolen_keys.py",
     ),
+    "team-files": pytest("-s", "tests/e2e/test_team_files.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "flux": pytest("-s", "tests/e2e/test_flux.py"),
     "velero": pytest("-s", "tests/e2e/test_velero.py"),

@@ -379,7 +379,7 @@ class Operator:
             self._cluster_banks.wake_all()
         self._populator.see(raw)
         for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
-            if not peer.is_final:
+            if not peer.is_final or peer.is_deleting:  # with onDelete Delete, it waits for the end of the PVC
                 self._resting_restores.forget(key)
                 self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
 

@@ -29,6 +29,7 @@ ADMITTED = {
     "persistentvolumes": {"metadata": {"finalizers": [VOLUME_PROTECTION]}, **PENDING},
     "pods": PENDING,
     "statefulsets": {},
+    "jobs": {},
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in ALL_RESOURCES}
@@ -41,6 +42,8 @@ LISTS = {
     "namespaces",
     "statefulsets",
     "resourcequotas",
+    "deployments",
+    "cronjobs",
 }
 
 

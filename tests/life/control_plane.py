@@ -33,7 +33,11 @@ def is_deleting(raw):
 
 
 def claims_of(pod):
-    return [each["persistentVolumeClaim"]["claimName"] for each in pod["spec"]["volumes"]]
+    return [_claim_name(pod, each) for each in pod["spec"].get("volumes", ())]
+
+
+def _claim_name(pod, volume):
+    return f"{name_of(pod)}-{volume['name']}" if "ephemeral" in volume else volume["persistentVolumeClaim"]["claimName"]
 
 
 def _noted(raw):

@@ -16,6 +16,8 @@ SYNC_ANNOTATION = "cinderbank.io/sync-request"
 """On a BackupBank: each new value makes the operator sync the catalog at once. A policy, backup or restore is
 reconciled at once."""
 
+MAX_IMAGE_CHARACTERS = 1024
+
 
 class CatalogStatus(ApiModel):
     """Result of the last sync of the bank's RecoveryPoints."""
@@ -238,6 +240,9 @@ class BackupBankStatus(ApiModel):
     an error, unless accessMode is ReadOnly."""
     encryption: EncryptionStatus | None = None
     """Encryption state of the bank, and the IDs of its keys. Key IDs are not secret."""
+    job_image: Annotated[str, Field(max_length=MAX_IMAGE_CHARACTERS)] | None = None
+    """Container image of the operator's Jobs. `cinderbank files` runs it in the namespace to read a backup without the
+    bank's credentials."""
     last_validation_time: Time | None = None
     """When the bank was last validated."""
     maintenance: MaintenanceStatus | None = None

@@ -35,7 +35,7 @@ SECTIONS = {
         "ui": CliCommand("ui", "serve the web UI on localhost"),
     },
     "Restore files": {
-        "files": CliCommand("", "read files from a backup without restoring the volume"),
+        "files": CliCommand("", "read single files from a backup"),
         "files list": CliCommand("files.ls", "list a directory in a backup"),
         "files get": CliCommand("files.get", "download files and directories from a backup"),
     },
@@ -123,7 +123,7 @@ GROUPS = {
     ),
     "files": CommandGroup(
         "COMMAND VOLUME [PATH ...] [OPTIONS]",
-        "Read files from a backup without restoring the volume. See docs/files.md.",
+        "Read single files from a backup. See docs/files.md.",
         examples=("cinderbank files list web /etc", "cinderbank files get web /etc/fstab --to restored"),
     ),
     "bank": CommandGroup(

@@ -59,7 +59,7 @@ CLUSTER_CREDENTIALS = "cluster:"
 """Precedes the name of a ClusterBackupBank in credentials as text. The name of a Secret has no colon."""
 TEAM_ADVICE = (
     "Without them, use `cinderbank backup --pvc NAME`, `cinderbank get points` and `cinderbank restore --pvc NAME`. To"
-    " get single files, restore into a second PVC with --to-pvc (docs/teams.md)"
+    " get single files, use `cinderbank files get --pvc NAME PATH` (docs/teams.md)"
 )
 POLL_SECONDS = 1.0
 MAX_GETS_PER_POLL = 50

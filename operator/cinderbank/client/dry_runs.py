@@ -22,6 +22,7 @@ from cinderbank.kube.backup_records import read_history
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import MADE_AS_BATCH, MADE_AS_SET
 from cinderbank.runs.pvc.creator import Creator, infer_creator
+from cinderbank.runs.pvc.interface import VolumeMode
 from cinderbank.runs.pvc.metadata import PvcMetadata
 
 IDLE_TIMEOUT_SECONDS = 150.0
@@ -61,6 +62,7 @@ class RestoreCheck:
     delta_from: str = ""
     pvc_creator: Creator | None = None
     pvc_storage_class: str = ""
+    is_block_pvc: bool = False
     pvc_request: str = ""
     """Empty if the PVC requests the size of its volume."""
 
@@ -157,6 +159,7 @@ def read_check(dry_run: Raw) -> RestoreCheck:
         quota_left=plan.quota_left,
         standby=status.standby.name if status.standby else "",
         pvc_storage_class=status.claim.storage_class if status.claim else "",
+        is_block_pvc=bool(status.claim and status.claim.volume_mode == VolumeMode.BLOCK),
         pvc_request=status.claim.request if status.claim else "",
         delta_from=status.delta_from or "",
         pvc_creator=pvc_creator_of(restore),

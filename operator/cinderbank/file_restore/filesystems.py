@@ -40,6 +40,7 @@ from cinderbank.process import private_folder
 log = logging.getLogger(__name__)
 
 MEMORY_MIB = 768
+FILES_PER_BATCH = 1000
 KVM_DEVICE = "/dev/kvm"
 KVM_START_SECONDS = 60.0
 """Includes the time in which libguestfs builds its appliance, at the first start."""
@@ -249,16 +250,9 @@ class GuestVolume:
         try:
             return self._fish.ask("realpath", join(b"/", path)).removesuffix(b"\n")
         except CommandFailed as error:
-            if _is_absent(error):
-                raise self._not_found_error(path) from None
+            if is_absent(error):
+                raise not_found_error(str(self.mounted), path) from None
             raise
-
-    def _not_found_error(self, path: bytes) -> SourceGone:
-        return SourceGone(
-            f"{self.mounted} has no {escape_name(path)}. Paths begin at the root of the file system, not where it was"
-            " mounted; `cinderbank files list` lists a directory",
-            reason="FileNotFound",
-        )
 
     def find(self, path: bytes) -> tuple[bytes, GuestFile]:
         """Return the real path and the file. A link at the end is followed only if a slash comes after it. Raises
@@ -269,7 +263,7 @@ class GuestVolume:
                 folder, _, name = self._realpath(path).rpartition(b"/")
             folder = self._realpath(folder)
             if not (found := list(self._stat_files(folder, [name or b"."]))):
-                raise self._not_found_error(path)
+                raise not_found_error(str(self.mounted), path)
             return join(folder, name), found[0]
 
     def names(self, path: bytes) -> tuple[bytes, list[bytes]]:
@@ -286,6 +280,13 @@ class GuestVolume:
                 raise GuestfishError(f"{len(names) - len(found)} entries of {escape_name(folder)} cannot be read")
             return found
 
+    def entries(self, path: bytes) -> Iterator[tuple[bytes, GuestFile]]:
+        """Yield the real path of a directory with each of its entries, sorted by name. Raises as `find`."""
+        folder, names = self.names(path)
+        for first in range(0, len(names), FILES_PER_BATCH):
+            for file in self.files(folder, names[first : first + FILES_PER_BATCH]):
+                yield folder, file
+
     def _stat_files(self, folder: bytes, names: Sequence[bytes]) -> Iterator[GuestFile]:
         """Yield the metadata of the named entries of `folder`, skipping those that do not exist."""
         for batch in _batch_names(names, MAX_LINE_BYTES - len(quote_word(folder)) - 100):
@@ -295,7 +296,7 @@ class GuestVolume:
                 else:
                     records = self._fish.ask("lstatnslist", folder, quote_list(batch)).split(b"}")
             except CommandFailed as error:
-                if _is_absent(error):
+                if is_absent(error):
                     continue
                 raise
             for name, record in zip(batch, records, strict=False):
@@ -321,9 +322,7 @@ class GuestVolume:
                 yield from self._stream_tree(path, top)
                 return
             if file.kind == "special":
-                raise Unsupported(
-                    f"{escape_name(path)} is a device, FIFO or socket, without content", reason="FileNotRegular"
-                )
+                raise not_regular_error(path)
             info = tarfile.TarInfo(decode_name(top))
             info.mode, info.uid, info.gid = stat.S_IMODE(file.mode), file.uid, file.gid
             info.mtime, info.pax_headers = (
@@ -408,7 +407,19 @@ def top_name(path: bytes, otherwise: str) -> bytes:
     return basename(path) or otherwise.encode()
 
 
-def _is_absent(error: CommandFailed) -> bool:
+def not_found_error(where: str, path: bytes) -> SourceGone:
+    return SourceGone(
+        f"{where} has no {escape_name(path)}. Paths begin at the root of the file system, not where it was mounted;"
+        " `cinderbank files list` lists a directory",
+        reason="FileNotFound",
+    )
+
+
+def not_regular_error(path: bytes) -> Unsupported:
+    return Unsupported(f"{escape_name(path)} is a device, FIFO or socket, without content", reason="FileNotRegular")
+
+
+def is_absent(error: CinderbankError) -> bool:
     # The cause is at the end, after the path.
     return error.message.endswith(("No such file or directory", "Not a directory", "symbolic links", "name too long"))
 

@@ -42,6 +42,10 @@ class CommandFailed(GuestfishError):
     """A command failed, but the virtual machine still responds. Only this error says something about the volume."""
 
 
+def has_guestfish() -> bool:
+    return shutil.which(PROGRAM) is not None
+
+
 def require_guestfish() -> str:
     """Return the path of guestfish. Raises InvalidSpec (GuestfishMissing), which says what to install."""
     if found := shutil.which(PROGRAM):

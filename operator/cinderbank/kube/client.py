@@ -58,7 +58,7 @@ LIST_PAGE_SIZE = 500
 SHARED_READ_SECONDS = 1.0
 """How long a read is reused if all namespaces need the object. Such reads would be half of all requests."""
 EXEC_LIMIT_BYTES = 4096
-_STDOUT, _STATUS = 1, 3
+STDIN, STDOUT, STDERR, STATUS = range(4)
 """The first byte of each message of an exec names its channel."""
 _NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """JSON allows these characters without an escape. YAML refuses them, or takes them for line breaks."""
@@ -170,20 +170,27 @@ class KubeApi:
     def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
         """Run a short command in a container of the Pod at the path `pod`, and return the start of its standard output.
         Raises Unavailable also if the command cannot start or does not exit with 0, and SourceGone."""
-        query = urlencode([("container", container), ("stdout", "true"), *(("command", each) for each in command)])
-        channels = {_STDOUT: b"", _STATUS: b""}
+        channels = {STDOUT: b"", STATUS: b""}
         try:
-            with closing(self._send_as_user(partial(self._open_websocket, f"{pod}/exec", query))) as connection:
+            with closing(self.open_exec(pod, container, command, ["stdout"])) as connection:
                 deadline = time.monotonic() + sum(self._timeout)
-                while not channels[_STATUS] and time.monotonic() < deadline and (data := connection.recv()):
+                while not channels[STATUS] and time.monotonic() < deadline and (data := connection.recv()):
                     if isinstance(data, bytes) and data[0] in channels:
                         channels[data[0]] = (channels[data[0]] + data[1:])[:EXEC_LIMIT_BYTES]
-            status = json.loads(channels[_STATUS])
+            status = json.loads(channels[STATUS])
         except (websocket.WebSocketException, OSError, ValueError) as error:
             raise Unavailable(f"Kubernetes API: GET {pod}/exec: no answer ({type(error).__name__})") from error
         if status.get("status") != "Success":
             raise Unavailable(f"{command[0]} failed in the container: {str(status.get('message'))[-300:]}")
-        return channels[_STDOUT].decode(errors="replace")
+        return channels[STDOUT].decode(errors="replace")
+
+    def open_exec(
+        self, pod: str, container: str, command: Sequence[str], streams: Sequence[str]
+    ) -> websocket.WebSocket:
+        """Start a command with these of stdin, stdout and stderr. Also raises the errors of `websocket`, and OSError."""
+        query = [("container", container), *((each, "true") for each in streams)]
+        query += [("command", each) for each in command]
+        return self._send_as_user(partial(self._open_websocket, f"{pod}/exec", urlencode(query)))
 
     def _open_websocket(self, path: str, query: str, client: ApiClient) -> websocket.WebSocket:
         """Open a WebSocket. The client's own `stream` has no connect timeout, and changes the shared ApiClient."""

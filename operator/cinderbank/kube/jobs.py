@@ -303,7 +303,7 @@ class KubeJobs:
         name = job["metadata"]["name"]
         end = next((found for each in ("Complete", "Failed") if (found := _find_condition(job, each))), None)
         if end is not None:
-            cause = _pod_problem(pod) or end.get("message") or end["type"]
+            cause = pod_problem(pod) or end.get("message") or end["type"]
             tracked.failure = _pod_lost_failure(f"Job {name} has ended without a result: {cause}")
             return True
         if self._api.get(self._secret_path(job)) is None:
@@ -314,9 +314,9 @@ class KubeJobs:
             return True
         age, volume_id = self._clock() - tracked.since, job["metadata"].get("annotations", {}).get(VOLUME_ANNOTATION)
         unattached, refusal = self._attachment_problem(pod, volume_id) if volume_id else ("", "")
-        problem = refusal or _pod_problem(pod)
+        problem = refusal or pod_problem(pod)
         if not problem and (pod is None or age > MOUNT_GRACE_SECONDS):
-            problem = self._last_warning(pod or job)
+            problem = last_warning(self._api, self._namespace, pod or job)
         usual = "it has no Pod" if pod is None else f"its Pod is {state.get('waiting', {}).get('reason', 'Pending')}"
         cause = problem or f"{usual}; see kubectl -n {self._namespace} describe job {name}"
         if unattached:
@@ -339,18 +339,6 @@ class KubeJobs:
         if status.get("attached"):
             return "", ""
         return f"volume {volume_id} is not attached to node {node}", status.get("attachError", {}).get("message", "")
-
-    def _last_warning(self, raw: Raw) -> str:
-        """Return the newest warning about a Job or Pod. Only an Event says that a quota or a webhook refuses a Pod, or
-        that a mount fails. Empty if there is none, or if Events cannot be read."""
-        path = events_path(self._namespace)
-        try:
-            found = list(self._api.list_all(path, "", f"regarding.uid={raw['metadata']['uid']},type=Warning"))
-        except CinderbankError as error:
-            log.debug("cannot list Events: %s", error.message)
-            return ""
-        newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
-        return _join_fields(newest, "reason", "note")
 
     def ask_slot(self, key: Key, access: JobAccess) -> Unavailable | None:
         """Queue the object and return why, if the last list shows that `start` would refuse it. Sends no request."""
@@ -635,7 +623,20 @@ def _container_state(pod: Raw | None) -> Raw:
     return {} if "running" in state and pod["status"].get("phase") == "Failed" else state
 
 
-def _pod_problem(pod: Raw | None) -> str:
+def last_warning(api: KubeApi, namespace: str, raw: Raw) -> str:
+    """Return the newest warning about a Job or Pod. Only an Event says that a quota or a webhook refuses a Pod, or
+    that a mount fails. Empty if there is none, or if Events cannot be read."""
+    path = events_path(namespace)
+    try:
+        found = list(api.list_all(path, "", f"regarding.uid={raw['metadata']['uid']},type=Warning"))
+    except CinderbankError as error:
+        log.debug("cannot list Events: %s", error.message)
+        return ""
+    newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
+    return _join_fields(newest, "reason", "note")
+
+
+def pod_problem(pod: Raw | None) -> str:
     """Return why the Pod does not start, according to its status; empty if that shows no problem."""
     status = (pod or {}).get("status", {})
     containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]

@@ -38,6 +38,14 @@ def pvcs_path(namespace: str | None) -> str:
     return "/api/v1/persistentvolumeclaims" if namespace is None else pvc_path(namespace)
 
 
+def pods_path(namespace: str, name: str = "") -> str:
+    return f"{namespace_path(namespace)}/pods/{quote(name, safe='')}".rstrip("/")
+
+
+def jobs_path(namespace: str, name: str = "") -> str:
+    return f"/apis/batch/v1/namespaces/{quote(namespace, safe='')}/jobs/{quote(name, safe='')}".rstrip("/")
+
+
 def persistent_volume_path(name: str = "") -> str:
     return f"/api/v1/persistentvolumes/{quote(name, safe='')}".rstrip("/")
 

@@ -98,6 +98,7 @@ class PeerRestore:
     """Completed, Failed or Canceled, once that is decided."""
     is_final: bool = False
     decision: RollbackDecision | None = None
+    is_deleting: bool = False
 
     @property
     def has_given_up(self) -> bool:

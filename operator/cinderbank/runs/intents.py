@@ -17,6 +17,8 @@ from datetime import datetime
 from typing import Any
 
 from cinderbank.facts import BackupId, VolumeFacts
+from cinderbank.lineage import CSI_PVC_NAME
+from cinderbank.runs.pvc.temporary import is_files_pvc_name
 from cinderbank.runs.state import M, Memory, StepIntent
 
 SETTLE_SECONDS = 30.0
@@ -304,11 +306,12 @@ _DELTA_SNAPSHOT_PREFIX = "cinderbank-delta-"
 
 
 def is_temporary(volume: VolumeFacts) -> bool:
-    """Return True for a backup's temporary volume, a drill's scratch volume, an unfinished restore or a standby."""
+    """Return True for a backup's temporary volume, a drill's scratch volume, an unfinished restore, a standby, or the
+    volume from which `cinderbank files` reads."""
     tags = volume.metadata
-    return (
-        BACKUP_TAG in tags or UNFINISHED in tags or STANDBY_TAG in tags or (DRILL_TAG in tags and RESTORE_TAG in tags)
-    )
+    if BACKUP_TAG in tags or UNFINISHED in tags or STANDBY_TAG in tags:
+        return True
+    return RESTORE_TAG in tags and (DRILL_TAG in tags or is_files_pvc_name(tags.get(CSI_PVC_NAME, "")))
 
 
 def snapshot_name(backup_id: BackupId) -> str:

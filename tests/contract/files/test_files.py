@@ -36,7 +36,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
 from tests.rig import debian_tree
 from tests.stage.backed_up import back_up_image
-from tests.stage.docs import blocks, shell
+from tests.stage.docs import block_under, shell
 from tests.stage.operator_process import ROOT
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
@@ -324,7 +324,9 @@ def test_a_file_of_an_imported_image_in_a_directory_bank(user):
 
 def test_the_commands_of_the_manual_without_root(user):
     home, run = user
-    assert "caf\\xe9" in run(blocks("docs/files.md")[0].replace("1 minute ago", "30 minutes ago"))
+    assert "caf\\xe9" in run(
+        block_under("docs/files.md", "Read directly from the bank").replace("1 minute ago", "30 minutes ago")
+    )
     assert (home / "found/hostname").read_text() == "new" and (home / "found/ssh").stat().st_uid == NOBODY
     with tarfile.open(home / "etc.tar") as tar:
         assert tar.extractfile("etc/hostname").read() == b"old"

@@ -13,7 +13,8 @@ from posixpath import basename, dirname, join
 
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.files.arguments import SOURCE, SourceOptions, mount, open_volume, source_and_paths
+from cinderbank.cli.files.opening import open_files
+from cinderbank.cli.files.options import SOURCE, SourceOptions, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.destination import Destination, is_stdout
 from cinderbank.errors import InvalidSpec, format_count
@@ -50,8 +51,9 @@ class FilesGetOptions(SourceOptions):
 def get(arguments: FilesGetOptions) -> int:
     """Download files and directories from a backup.
 
-    The command reads directly from the bank. It needs guestfish, but neither cloud
-    access nor root privileges.
+    With guestfish and the credentials of the bank, the command reads directly from
+    the bank. Otherwise it restores the backup of a PVC into a temporary PVC, and
+    reads that through a Pod, which needs only the role edit in the namespace.
 
     Each PATH is saved under its own name once it is complete, and / is saved under
     the backup ID. Existing files are never overwritten. A symbolic link is saved as
@@ -65,8 +67,7 @@ def get(arguments: FilesGetOptions) -> int:
     source, paths = source_and_paths(arguments)
     destination = _check_target(arguments, paths)
     is_piped, skipped = is_stdout(arguments.tar or arguments.to), list[bytes]()
-    with open_volume(source, arguments) as (volume, backup_id), formats.ProgressBar() as bar:
-        mount(volume, arguments)
+    with open_files(source, arguments) as (volume, backup_id, _), formats.ProgressBar() as bar:
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
         if duplicates := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
             raise InvalidSpec(f"two paths end in {escape_name(duplicates[0])}; fetch them into different places")
@@ -104,7 +105,7 @@ def get(arguments: FilesGetOptions) -> int:
 
 
 def _check_target(arguments: FilesGetOptions, paths: list[bytes]) -> Destination | None:
-    """Check the target before libguestfs starts. Return None for an extraction into a directory."""
+    """Check the target before the backup is opened. Return None for an extraction into a directory."""
     if not paths:
         raise InvalidSpec(
             "name the files or directories to fetch, such as /etc/fstab; `cinderbank files list` lists them"

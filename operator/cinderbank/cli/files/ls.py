@@ -13,18 +13,22 @@ from typing import Any
 
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.files.arguments import SOURCE, SourceOptions, mount, open_volume, source_and_paths
+from cinderbank.cli.files.opening import open_files, open_volume
+from cinderbank.cli.files.options import SOURCE, SourceOptions, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.errors import SourceGone
 from cinderbank.file_restore.archive import escape_name
-from cinderbank.file_restore.filesystems import GuestFile, GuestVolume
-
-FILES_PER_BATCH = 1000
+from cinderbank.file_restore.filesystems import GuestFile
+from cinderbank.file_restore.tree import FileTree
 
 
 @dataclass(frozen=True, kw_only=True)
 class FilesListOptions(SourceOptions):
     file_systems: bool
+
+    @property
+    def direct_flags(self) -> dict[str, object]:
+        return super().direct_flags | {"--file-systems": self.file_systems}
 
 
 @options(
@@ -36,8 +40,9 @@ class FilesListOptions(SourceOptions):
 def ls(arguments: FilesListOptions) -> int:
     """List directories in a backup.
 
-    The command reads directly from the bank. It needs guestfish, but neither cloud
-    access nor root privileges.
+    With guestfish and the credentials of the bank, the command reads directly from
+    the bank. Otherwise it restores the backup of a PVC into a temporary PVC, and
+    reads that through a Pod, which needs only the role edit in the namespace.
 
     Unprintable bytes in names are shown as `\\xNN`. To pass such a name in a shell,
     write it like `$'caf\\xe9'`.
@@ -47,26 +52,29 @@ def ls(arguments: FilesListOptions) -> int:
       cinderbank files list --pvc data-db-0 --as-of "yesterday 18:00"
     """
     source, paths = source_and_paths(arguments)
-    with open_volume(source, arguments) as (volume, backup_id):
-        if arguments.file_systems:
-            systems = [
-                {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
-                for each in volume.file_systems
-            ]
-            document = {"backupID": backup_id, "fileSystems": systems}
-            formats.print_result(arguments.output, document, "name type label sizeBytes", systems)
-            return OK
-        mount(volume, arguments)
-        rows = (row for path in paths or [b"/"] for row in _list_rows(volume, path))
+    if arguments.file_systems:
+        _list_file_systems(source, arguments)
+        return OK
+    with open_files(source, arguments) as (tree, backup_id, file_system):
+        rows = (row for path in paths or [b"/"] for row in _list_rows(tree, path))
         if arguments.output == "json":
-            mounted = volume.mounted and volume.mounted.name
-            formats.print_json({"backupID": backup_id, "fileSystem": mounted, "files": list(rows)})
+            formats.print_json({"backupID": backup_id, "fileSystem": file_system, "files": list(rows)})
         else:
             formats.print_table(f"mode uid gid sizeBytes modified {'path' if len(paths) > 1 else 'name'} target", rows)
     return OK
 
 
-def _list_rows(volume: GuestVolume, path: bytes) -> Iterator[dict[str, Any]]:
+def _list_file_systems(source: str, arguments: FilesListOptions) -> None:
+    with open_volume(source, arguments) as (volume, backup_id):
+        systems = [
+            {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
+            for each in volume.file_systems
+        ]
+    document = {"backupID": backup_id, "fileSystems": systems}
+    formats.print_result(arguments.output, document, "name type label sizeBytes", systems)
+
+
+def _list_rows(volume: FileTree, path: bytes) -> Iterator[dict[str, Any]]:
     real, file = volume.find(path)
     is_folder = file.kind == "folder"
     if file.kind == "link":
@@ -75,9 +83,8 @@ def _list_rows(volume: GuestVolume, path: bytes) -> Iterator[dict[str, Any]]:
     if not is_folder:
         yield _file_row(dirname(real), file)
         return
-    folder, names = volume.names(real)
-    for first in range(0, len(names), FILES_PER_BATCH):
-        yield from (_file_row(folder, each) for each in volume.files(folder, names[first : first + FILES_PER_BATCH]))
+    for folder, each in volume.entries(real):
+        yield _file_row(folder, each)
 
 
 def _file_row(folder: bytes, file: GuestFile) -> dict[str, Any]:

@@ -15,12 +15,12 @@ from cinderbank.client.move.plan_namespace import plan_namespace
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest, names_pvc
 from cinderbank.client.move.reservations import is_pending
-from cinderbank.client.move.sides import is_temporary_pvc
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.errors import CinderbankError, InvalidSpec, KubeAuthRefused, SourceGone, prefix_errors
 from cinderbank.kube.objects import VOLUME_RESTORE
 from cinderbank.kube.paths import namespace_path, pvc_path
+from cinderbank.runs.pvc.temporary import is_temporary_pvc
 from cinderbank.runs.quota import QuotaNeed, find_shortage
 
 

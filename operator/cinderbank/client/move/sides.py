@@ -28,7 +28,8 @@ from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BAC
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import value_at
-from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
+from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.pvc.temporary import is_temporary_pvc
 from cinderbank.time_format import parse_time_or_none
 
 
@@ -124,11 +125,6 @@ def _policies(cluster: Cluster, bank: BankChoice) -> Iterator[Raw]:
 def list_pvcs(cluster: Cluster) -> dict[str, Raw]:
     found = cluster.api.list_all(pvc_path(cluster.namespace))
     return {each["metadata"]["name"]: each for each in found if not is_temporary_pvc(each)}
-
-
-def is_temporary_pvc(pvc: Raw) -> bool:
-    """Return True for a PVC through which one of our Jobs attaches a volume."""
-    return DEVICE_LABEL in AnyKind(pvc).metadata.labels
 
 
 def choose_source_bank(cluster: Cluster, name: str | None) -> tuple[BankChoice, BackupBank]:

@@ -16,6 +16,7 @@ from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.kube.pvc.client import quantity_bytes
 from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.creator import creator_tags, recorded_owner
+from cinderbank.runs.pvc.temporary import is_files_pvc
 
 
 class SelectedPvcs(NamedTuple):
@@ -34,17 +35,21 @@ class PvcUser(NamedTuple):
     """False if no controller creates it again."""
 
 
+def _list_pvcs(cluster: Cluster, selector: str = "") -> list[Raw]:
+    return [each for each in cluster.api.list_all(pvc_path(cluster.namespace), selector) if not is_files_pvc(each)]
+
+
 def volumes_of_pvcs(cluster: Cluster, selector: str = "") -> dict[str, str]:
     """Return the PersistentVolume of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
     with _explain_forbidden(cluster, "list persistentvolumeclaims"):
-        pvcs = cluster.api.list_all(pvc_path(cluster.namespace), selector)
+        pvcs = _list_pvcs(cluster, selector)
         return {value_at(each, "metadata.name"): value_at(each, "spec.volumeName") or "" for each in pvcs}
 
 
 def owners_of_pvcs(cluster: Cluster) -> dict[str, str]:
     """Return the owner of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
     with _explain_forbidden(cluster, "list persistentvolumeclaims"):
-        pvcs = cluster.api.list_all(pvc_path(cluster.namespace))
+        pvcs = _list_pvcs(cluster)
         return {value_at(each, "metadata.name"): recorded_owner(creator_tags(each["metadata"])) for each in pvcs}
 
 
@@ -61,7 +66,7 @@ def select_by_labels(cluster: Cluster, selector: str) -> SelectedPvcs:
 def unbound_pvcs(cluster: Cluster, selector: str) -> dict[str, str]:
     """Return the matching PVCs that are not bound, with the PersistentVolume that each names, if any."""
     found = {}
-    for pvc in cluster.api.list_all(pvc_path(cluster.namespace), selector):
+    for pvc in _list_pvcs(cluster, selector):
         volume = value_at(pvc, "spec.volumeName") or ""
         if not volume or value_at(pvc, "status.phase") in ("Pending", "Lost"):
             found[value_at(pvc, "metadata.name")] = volume

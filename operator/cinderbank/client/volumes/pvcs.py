@@ -14,7 +14,8 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, Name, Raw
 from cinderbank.kube.pvc.client import quantity_bytes
 from cinderbank.mappings import value_at
-from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
+from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.pvc.temporary import is_temporary_pvc
 
 _PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 
@@ -69,7 +70,7 @@ def find_pvcs(
     for raw in surroundings.pvcs or ():
         metadata = AnyKind(raw).metadata
         report = reports.get((metadata.namespace, metadata.name))
-        if report is None and _is_temporary(raw):
+        if report is None and is_temporary_pvc(raw):
             continue
         found.append(_from_object(raw, report, persistent_volumes, recorded))
     return found
@@ -79,10 +80,6 @@ def has_complete_report(bank: BackupBank) -> bool:
     """Return True if the status of this BackupBank names every PVC of its namespace."""
     report = bank.status.protection
     return report is not None and report.pvc_count == len(report.pvcs)
-
-
-def _is_temporary(pvc: Raw) -> bool:
-    return DEVICE_LABEL in AnyKind(pvc).metadata.labels
 
 
 def _from_report(report: PvcVerdict) -> Pvc:

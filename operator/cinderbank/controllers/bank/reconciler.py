@@ -17,6 +17,7 @@ from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.bank.format.records import FORMAT_MAJOR
 from cinderbank.bank.verify.store_check import MAX_MARKER_INTERVAL, OtherWriters
 from cinderbank.controllers.bank.counts import BackupCounter, with_counts
+from cinderbank.controllers.bank.job_image import JobImage
 from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
 from cinderbank.controllers.bank.size import with_measured_size
@@ -57,6 +58,7 @@ class BankReconciler:
         self._cluster_uid = cache(partial(read_cluster_uid, context.api))
         self._counter = BackupCounter(context)
         self._catalog = CatalogSync(context, self._counter.recount)
+        self._job_image = JobImage(context)
         self._losses = LossDetector(context)
         self._visibility = VisibilityFinder(context)
         self._synced: set[str] = set()
@@ -203,6 +205,7 @@ class BankReconciler:
             "observed_generation": raw["metadata"].get("generation", 0),
             "conditions": (*status_conditions(raw, verdict.conditions, now), *kept),
             "last_validation_time": now,
+            "job_image": self._job_image.read(before.job_image),
         }
         if found is not None:
             changes |= {

@@ -15,6 +15,7 @@ from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.pvc.volume_owners import VolumeOwner
+from cinderbank.runs.pvc.temporary import is_files_pvc
 
 NAMESPACES_PATH = "/api/v1/namespaces"
 
@@ -49,7 +50,7 @@ def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, 
             found[name] = NamespaceState(name, access.selects(spec, raw), uid=raw["metadata"]["uid"])
             if annotated_site(raw):
                 annotated.append(raw)
-    pvcs = [*api.list_all("/api/v1/persistentvolumeclaims")]
+    pvcs = [raw for raw in api.list_all("/api/v1/persistentvolumeclaims") if not is_files_pvc(raw)]
     # The PersistentVolumes are listed after the PVCs, so that none of a bound PVC is missing.
     volumes = _cinder_volumes(access.owners.by_volume(is_fresh=True))
     by_pvc_uid = {owner.pvc_uid: (volume_id, owner) for volume_id, owner in volumes}

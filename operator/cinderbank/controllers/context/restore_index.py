@@ -98,4 +98,5 @@ def _parse_peer(key: Key, raw: Raw) -> PeerRestore | None:
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),
         decision=status.swap.decision if status.swap else None,
+        is_deleting=restore.is_deleting,
     )

@@ -57,6 +57,7 @@ from cinderbank.policy.volume_selection import (
 from cinderbank.runs.intents import STANDBY_TAG, UNFINISHED
 from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
+from cinderbank.runs.pvc.temporary import is_files_pvc
 from cinderbank.runs.transport.traits import traits_of
 
 MAX_AGE_SECONDS = 60.0
@@ -219,6 +220,8 @@ class PolicyObjects:
                 if number == MAX_SELECTED_PVCS:
                     is_truncated = True
                     break
+                if is_files_pvc(pvc):
+                    continue
                 version = pvc["metadata"]["uid"], pvc["metadata"]["resourceVersion"]
                 if version in cached:
                     volume_ids[version] = cached[version]

@@ -71,7 +71,8 @@ def _may_be_given_away(seen: RestoreObserved) -> bool:
 def _without_restored_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     volume_id = seen.memory.created_volume_id
     others = [each for each in seen.volumes if each.id != volume_id]
-    if len(others) < len(seen.volumes):
+    # With the reclaim policy Delete, the CSI driver has deleted the PersistentVolume and begun to delete the volume.
+    if any(each.id == volume_id and each.status != "deleting" for each in seen.volumes):
         message = (
             f"volume {volume_id} is not deleted: an administrator has deleted its PersistentVolume, so it may have been"
             " given to another team. Ask the administrator to delete it in Cinder"

@@ -9,7 +9,7 @@ const WAITING = {
   Starting: "Starting a virtual machine that reads the backup. Without KVM this takes up to a minute …",
   Busy: "Waiting for the current download or listing to finish …",
 };
-const CLUSTER_BANK_NOTE = "This bank belongs to the cluster, so only administrators can browse it. To get single files, choose Restore, and mount that second PVC in a Pod.";
+const CLUSTER_BANK_NOTE = "This bank belongs to the cluster, so only administrators can browse it. To get single files, run: cinderbank files get --pvc NAME PATH";
 
 const dialog = find("#files");
 const status = find("#files-status");
