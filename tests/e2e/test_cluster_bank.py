@@ -142,7 +142,7 @@ def test_the_quick_start_of_the_readme(stage, bucket, tmp_path):
 
 @pytest.mark.nightly
 def test_the_key_of_all_namespaces_is_rotated(stage, bucket, tmp_path):
-    _encrypt, add_to_secret, remove_from_secret, function, add_to_banks = blocks("docs/encryption.md", "sh")
+    _encrypt, add_to_secret, remove_from_secret, add_to_banks, remove_from_banks = blocks("docs/encryption.md", "sh")
     site = stage.site("b")
     names = unique("first", "second")
     homes = [site.namespace(name) for name in names]
@@ -153,8 +153,9 @@ def test_the_key_of_all_namespaces_is_rotated(stage, bucket, tmp_path):
         [old_id] = admin.home.get("secret", "cluster-key")["data"]
 
         admin.runs(f"cinderbank bank key generate new.key\n{add_to_secret}")
-        output = admin.runs(f"{function}{add_to_banks}in_all_banks cluster cinderbank bank key remove {old_id}")
-        assert output.splitlines().count("Done") == 2
+        admin.runs(add_to_banks)
+        output = admin.runs(remove_from_banks, OLD_ID=old_id)
+        assert all(f"{name}: key {old_id} was removed" in output for name in names), output
         admin.runs(remove_from_secret, ENTRY=old_id)
         assert old_id not in admin.home.get("secret", "cluster-key")["data"]
 

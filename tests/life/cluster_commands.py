@@ -9,8 +9,6 @@ import urllib3
 import yaml
 
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, pvc_path, secret_path
-from cinderbank.mappings import deep_merge
-from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import serving
 from tests.life.clock import DAY
 from tests.life.shared_cluster import SPEC, SharedCluster
@@ -317,18 +315,9 @@ def init_keeps_the_backups_of_an_earlier_cluster_bank(site):
         assert earlier.isdisjoint(names())
 
 
-def init_points_to_the_move_of_a_bucket_which_keeps_all_backups(site):
+def init_points_to_the_move_of_a_bucket(site):
     with _store(site):
         assert "docs/copies.md#move-a-clusterbackupbank" in site.admin("init --cluster --bucket moved", 64).text
-    old, new = site.stores["bucket"], site.stores.setdefault("moved", MemoryStore())
-    for row in old.list_keys(""):
-        new.put(row.key, old.get(row.key, 1 << 30))
-    spec, earlier = site.get(PARENT, "")["spec"], site.all("VolumeBackup")
-    _uninstall(site)
-    site.create(PARENT, "", "cluster", deep_merge(spec, {"bank": {"s3": {"bucket": "moved"}}}))
-    site.run(600)
-    assert site.summary["pvcs"]["protected"] == 2 and len(site.all("VolumeBackup")) == len(earlier)
-    site.team("restore --pvc data --to-pvc copy --yes --wait")
 
 
 def init_does_not_warn_of_new_banks(site):

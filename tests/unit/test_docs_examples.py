@@ -32,6 +32,7 @@ BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:^ *|^\$ |[|;&] +|[$<]\(|/bin/|\* +|\b[A-Z_]+=\S+ +)(?=cinderbank +(.*))", re.MULTILINE)
 BACKUP_ID = "01JGZ0000000000000000000AB"
 VARIABLES = {"AT": "2026-03-01T12:00:00Z", "TIME": "yesterday 09:00", "LABELS": "app=db"}
+VARIABLES |= {"OLD_ID": "3f9a1c5e7b2d4086"}
 VARIABLES |= {"S3_ENDPOINT": "https://s3.example.org"} | dict.fromkeys(
     ("BACKUP", "BACKUP_ID", "BACKUP_IDS", "COPY_ID"), BACKUP_ID
 )

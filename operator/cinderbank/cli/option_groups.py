@@ -68,7 +68,7 @@ COMMAND_GROUPS = {
 """The long names of the options under each heading. These take precedence over `_COMMON_GROUPS`."""
 
 _COMMON_GROUPS = {
-    "Bank and cluster": "--bank --cluster-bank --namespace --context --kubeconfig",
+    "Bank and cluster": "--bank --cluster-bank --namespace --all-namespaces --context --kubeconfig",
     "Cloud access": "--credentials --clouds-file --os-cloud --nodes-cloud --store-password --ceph --ceph-keyring"
     " --ceph-conf --ceph-pool --glance-pool",
 }

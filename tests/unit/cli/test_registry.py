@@ -51,14 +51,15 @@ def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_pa
 
 
 NOT_FOR_A_BANK = "kopf kubernetes openstack rich cinderbank.config cinderbank.api cinderbank.jobs"
+ONLY_FOR_ALL_NAMESPACES = "cinderbank.cli.bank.all_banks cinderbank.cli.bank_config.namespace_banks"
 
 
 @pytest.mark.parametrize(
     ("name", "unneeded"),
     [
         ("job", "kopf kubernetes openstack"),
-        ("bank list", f"{NOT_FOR_A_BANK} cinderbank.model numpy"),
-        ("bank stats", f"{NOT_FOR_A_BANK} cinderbank.model numpy"),
+        ("bank list", f"{NOT_FOR_A_BANK} {ONLY_FOR_ALL_NAMESPACES} cinderbank.model numpy"),
+        ("bank stats", f"{NOT_FOR_A_BANK} {ONLY_FOR_ALL_NAMESPACES} cinderbank.model numpy"),
         ("bank check", f"{NOT_FOR_A_BANK} cinderbank.model"),
         ("bank export", NOT_FOR_A_BANK),
         ("bank import", NOT_FOR_A_BANK),

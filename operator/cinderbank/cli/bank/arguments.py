@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
+from typing import TYPE_CHECKING, TypeVar
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
@@ -15,11 +17,15 @@ from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, int_arg, text_arg
 from cinderbank.cli.option_types import OutputOptions
+from cinderbank.cli.output.formats import Result, print_json
 from cinderbank.cli.time_options import parse_moment
 from cinderbank.client.catalog.from_bank import find_volumes_named
 from cinderbank.client.times import TIME_EXAMPLES, format_local_and_utc
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
+
+if TYPE_CHECKING:
+    from cinderbank.cli.bank.all_banks import AllResults
 
 
 def parse_volume_id(given: str) -> str:
@@ -54,6 +60,13 @@ VOLUME = Option(
     metavar="VOLUME",
     help="only backups of the volume with this name, ID or PVC",
 )
+ALL_NAMESPACES = Option(
+    "-A",
+    "--all-namespaces",
+    action="store_true",
+    help="use every bank of the ClusterBackupBank that --bank names, including the unserved ones. If --bank is a file,"
+    " URL or directory, use the bank in each of its folders",
+)
 FILTER = (
     Option("--site", type=SITE_NAME, help="only backups of this site"),
     VOLUME,
@@ -69,16 +82,45 @@ FILTER = (
 
 
 @dataclass(frozen=True, kw_only=True)
-class MaintenanceOptions(BankOptions, OutputOptions):
+class ResultOptions(BankOptions, OutputOptions):
+    """The options of a command that `run_in_banks` runs."""
+
+    @property
+    def prints_own_table(self) -> bool:
+        """False if the rows of this bank become a part of a JSON document, or of one table for all banks."""
+        return self.output != "json" and not self.all_namespaces
+
+
+Options = TypeVar("Options", bound=ResultOptions)
+
+
+@dataclass(frozen=True, kw_only=True)
+class MaintenanceOptions(ResultOptions):
     listings_are_current: bool
 
 
 @dataclass(frozen=True, kw_only=True)
-class FilterOptions(BankOptions, OutputOptions):
+class FilterOptions(ResultOptions):
     site: str | None
     volume: str | None
     since: datetime | None
     until: datetime | None
+
+
+def run_in_banks(
+    arguments: Options, work: Callable[[Options], Result], combine: Callable[[AllResults], Result] | None = None
+) -> int:
+    """Do `work` in the bank or, with --all-namespaces, in each bank, and return the exit code. `work` and `combine`
+    print any text, and this prints the JSON."""
+    if arguments.all_namespaces:
+        from cinderbank.cli.bank.all_banks import run_in_all_banks  # a command on one bank starts faster without it
+
+        result = run_in_all_banks(arguments, work, combine)
+    else:
+        result = work(arguments)
+    if arguments.output == "json":
+        print_json(result.document)
+    return result.code
 
 
 def open_for_maintenance(arguments: MaintenanceOptions, *, writes: bool) -> AbstractContextManager[StoredBank]:

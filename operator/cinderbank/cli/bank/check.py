@@ -8,27 +8,40 @@ import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
+from functools import partial
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
-from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, FilterOptions, build_filter
+from cinderbank.cli.bank.arguments import (
+    ALL_NAMESPACES,
+    BACKUP_ID,
+    FILTER,
+    WORKERS,
+    FilterOptions,
+    build_filter,
+    run_in_banks,
+)
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel_case
+from cinderbank.cli.output.formats import Result, camel_case
 from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
 from cinderbank.process import keep_freed_memory
 from cinderbank.size_format import format_binary_size
+
+if TYPE_CHECKING:
+    from cinderbank.cli.bank.all_banks import AllResults
 
 MAX_REPORTED_RANGES = 100
 MAX_REPORTED_DEFECTS = 1000
@@ -81,6 +94,7 @@ class CheckOptions(FilterOptions):
     WORKERS,
     Option("--ok", action="store_true", help="also list the backups without damage"),
     BUCKET_TIME,
+    ALL_NAMESPACES,
     *BANK_AND_OUTPUT,
 )
 def check(arguments: CheckOptions) -> int:
@@ -111,8 +125,15 @@ def check(arguments: CheckOptions) -> int:
       cinderbank bank check --bank bank.yaml
       cinderbank bank check --level sample=5%
       cinderbank bank check 01JD8X4V7Q2M5N9R3T6W0YZABC --level full
+      cinderbank bank check -A --level full
     """
+    if arguments.backup and arguments.all_namespaces:
+        raise InvalidSpec("a backup is in one bank; name that with --namespace instead of --all-namespaces")
     keep_freed_memory()
+    return run_in_banks(arguments, _check_bank, partial(_sum_up, arguments))
+
+
+def _check_bank(arguments: CheckOptions) -> Result:
     level, percent = arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
     rows: list[dict[str, Any]] = []
@@ -132,19 +153,49 @@ def check(arguments: CheckOptions) -> int:
 
     with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=True, at=arguments.bucket_time) as bank:
         plan = CheckPlan(level, build_filter(arguments, bank), arguments.backup, percent, seed, arguments.workers)
-        plan = replace(plan, expected=_expected_backups(arguments.bank, bank), requires_backups=True)
+        expected = _expected_backups(arguments.bank, bank)
+        plan = replace(plan, expected=expected, requires_backups=not _may_be_empty(arguments))
         checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
         tally = checker.run()
-    if arguments.output == "json":
-        documents = [defect_document(defect) for defect in defects]
-        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary_document(checker)})
-    else:
-        if formats.print_table("backupID site volumeID outcome problem lostBytes", rows):
-            print()
+    if arguments.output != "json":
+        _print_verdicts(rows, arguments)
         _print_summary(checker, defects)
+    document = {"backups": rows, "flaws": list(map(defect_document, defects)), "summary": _summary_document(checker)}
     if tally.damaged or tally.flaws:
-        return DAMAGED
-    return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK
+        return Result(document, DAMAGED)
+    return Result(document, UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK)
+
+
+def _may_be_empty(arguments: CheckOptions) -> bool:
+    """Return True if one bank of many needs no backups. A served namespace may have only new or excluded PVCs, and its
+    VolumeBackups show if backups have vanished. A site or a volume need not be in every bank."""
+    if not arguments.all_namespaces:
+        return False
+    membership = arguments.bank.membership if isinstance(arguments.bank, ClusterBank) else None
+    return bool(arguments.site or arguments.volume or (membership and membership.is_served))
+
+
+def _sum_up(arguments: CheckOptions, results: AllResults) -> Result:
+    summaries = [each.document["summary"] for each in results.finished]
+    total = {}
+    for name in ("backups", "ok", "damaged", "unchecked"):
+        total[name] = sum(each[name] for each in summaries)
+    if arguments.output != "json":
+        print(
+            f"Total: {total['ok']} ok, {total['damaged']} damaged, {total['unchecked']} could not be checked, in"
+            f" {len(summaries)} of {len(results.banks)} banks"
+        )
+    if not total["backups"]:
+        print("no backup was checked", file=sys.stderr)
+    return Result({"total": total}, OK if total["backups"] else UNCHECKED)
+
+
+def _print_verdicts(rows: Sequence[formats.Row], arguments: CheckOptions) -> None:
+    columns = "backupID site volumeID outcome problem lostBytes"
+    if arguments.all_namespaces:
+        columns = f"namespace {columns}"
+    if formats.print_table(columns, ({"namespace": arguments.namespace, **row} for row in rows)):
+        print()
 
 
 def _expected_backups(place: BankPlace, bank: StoredBank) -> frozenset[SessionRef]:

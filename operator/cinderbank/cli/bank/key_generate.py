@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import generate_kek
-from cinderbank.cli.bank.keys import print_key_result
+from cinderbank.cli.bank.keys import key_result
 from cinderbank.cli.bank_config.warnings import KEEP_KEY_ADVICE
 from cinderbank.cli.command import BANK, OUTPUT, Option, options
 from cinderbank.cli.option_types import OutputOptions
+from cinderbank.cli.output.formats import print_json
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,4 +37,7 @@ def key_generate(arguments: KeyGenerateOptions) -> int:
     key = generate_kek(arguments.file)
     print(KEEP_KEY_ADVICE, file=sys.stderr)
     fields: dict[str, object] = {"key": key.id, "file": str(arguments.file)}
-    return print_key_result(arguments, fields, "created key {key} in {file}")
+    result = key_result(arguments, fields, "created key {key} in {file}")
+    if arguments.output == "json":
+        print_json(result.document)
+    return result.code

@@ -5,24 +5,29 @@ from __future__ import annotations
 import sys
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING
 
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.metadata.keyring import data_key_rows
+from cinderbank.cli.bank.arguments import ALL_NAMESPACES, ResultOptions, run_in_banks
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
-from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.option_types import OutputOptions
-from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.cli.output.formats import Result, print_table
 from cinderbank.cli.time_options import BUCKET_TIME
+
+if TYPE_CHECKING:
+    from cinderbank.cli.bank.all_banks import AllResults
+
+_COLUMNS = "id madeAt current opened keys"
 
 
 @dataclass(frozen=True, kw_only=True)
-class KeyListOptions(BankOptions, OutputOptions):
+class KeyListOptions(ResultOptions):
     bucket_time: datetime | None
 
 
-@options(KeyListOptions, BUCKET_TIME, *BANK_AND_OUTPUT)
+@options(KeyListOptions, BUCKET_TIME, ALL_NAMESPACES, *BANK_AND_OUTPUT)
 def key_ls(arguments: KeyListOptions) -> int:
     """List the data keys of a bank, and the encryption keys that decrypt each one.
 
@@ -31,17 +36,29 @@ def key_ls(arguments: KeyListOptions) -> int:
 
     Examples:
       cinderbank bank key list --bank bank.yaml
+      cinderbank bank key list -A
     """
+    return run_in_banks(arguments, _list_keys, partial(_print_all, arguments))
+
+
+def _list_keys(arguments: KeyListOptions) -> Result:
     with open_bank(arguments.bank, at=arguments.bucket_time) as bank:
         rows = data_key_rows(bank.store, bank.keys)
         configured = sorted(kek.id for kek in bank.keys.keks) if bank.keys else []
         retired = sorted(list_keys(bank.store).retired)
+    result = Result({"dataKeys": rows, "ours": configured, "retired": retired})
     if arguments.output == "json":
-        print_json({"dataKeys": rows, "ours": configured, "retired": retired})
-        return OK
-    print_table("id madeAt current opened keys", rows)
+        return result
+    if arguments.prints_own_table:
+        print_table(_COLUMNS, rows)
     if not rows:
         print("no backup of this bank is encrypted yet", file=sys.stderr)
     summary = f"configured keys: {' '.join(configured) or 'none'}; removed: {' '.join(retired) or 'none'}"
     print(summary, file=sys.stderr)
-    return OK
+    return result
+
+
+def _print_all(arguments: KeyListOptions, results: AllResults) -> Result:
+    if arguments.output != "json":
+        print_table(f"namespace {_COLUMNS}", results.rows("dataKeys"))
+    return Result({})

@@ -6,10 +6,18 @@ from dataclasses import dataclass
 
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.metadata.keyring import Keyring, check_removal, remove_kek, require_removable
-from cinderbank.cli.bank.arguments import KEY_ID, LISTINGS_ARE_CURRENT, MaintenanceOptions, open_for_maintenance
-from cinderbank.cli.bank.keys import print_key_result, warn_of_outdated_keys
+from cinderbank.cli.bank.arguments import (
+    ALL_NAMESPACES,
+    KEY_ID,
+    LISTINGS_ARE_CURRENT,
+    MaintenanceOptions,
+    open_for_maintenance,
+    run_in_banks,
+)
+from cinderbank.cli.bank.keys import key_result, warn_of_outdated_keys
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.cli.option_types import ConfirmOptions
+from cinderbank.cli.output.formats import Result
 from cinderbank.errors import CinderbankError, InvalidSpec
 
 
@@ -23,6 +31,7 @@ class KeyRemoveOptions(MaintenanceOptions, ConfirmOptions):
     Option("ids", metavar="ID", nargs="+", type=KEY_ID, help="ID of a key, as shown by `key list`"),
     CONFIRMATION,
     LISTINGS_ARE_CURRENT,
+    ALL_NAMESPACES,
     *BANK_AND_OUTPUT,
 )
 def key_remove(arguments: KeyRemoveOptions) -> int:
@@ -37,6 +46,10 @@ def key_remove(arguments: KeyRemoveOptions) -> int:
     Examples:
       cinderbank bank key remove 3f9a1c5e7b2d4086 --bank bank.yaml --dry-run
     """
+    return run_in_banks(arguments, _remove_from_bank)
+
+
+def _remove_from_bank(arguments: KeyRemoveOptions) -> Result:
     with open_for_maintenance(arguments, writes=not arguments.dry_run) as bank:
         if bank.keys is None:
             raise InvalidSpec(
@@ -53,17 +66,17 @@ def key_remove(arguments: KeyRemoveOptions) -> int:
     sentence = "key {removed} was removed; it decrypted {dataKeys} data keys"
     if len(kek_ids) > 1:
         sentence = "keys {removed} were removed"
-    return print_key_result(arguments, fields, sentence)
+    return key_result(arguments, fields, sentence)
 
 
-def _print_plan(keys: Keyring, kek_ids: list[str], arguments: KeyRemoveOptions) -> int:
+def _print_plan(keys: Keyring, kek_ids: list[str], arguments: KeyRemoveOptions) -> Result:
     names = " and ".join(kek_ids)
     require_removable(keys.store, names)
     if list_keys(keys.store).kek_ids.isdisjoint(kek_ids):
-        return print_key_result(arguments, {"key": names}, "key {key} is not a key of this bank")
+        return key_result(arguments, {"key": names}, "key {key} is not a key of this bank")
     check_removal(keys, kek_ids)
     sentence = "key {key} would be removed, if the remaining configured keys decrypt everything"
-    return print_key_result(arguments, {"key": names}, sentence)
+    return key_result(arguments, {"key": names}, sentence)
 
 
 def _remove_in_order(keys: Keyring, kek_ids: list[str]) -> int:

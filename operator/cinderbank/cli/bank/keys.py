@@ -7,9 +7,8 @@ import sys
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.metadata.keyring import Keyring, check_keys
-from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.option_types import OutputOptions
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import Result
 
 
 def keyring_or_new(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
@@ -22,9 +21,8 @@ def warn_of_outdated_keys(ring: Keyring) -> None:
         print(problem, file=sys.stderr)
 
 
-def print_key_result(arguments: OutputOptions, fields: dict[str, object], sentence: str) -> int:
-    if arguments.output == "json":
-        print_json(fields)
-    else:
+def key_result(arguments: OutputOptions, fields: dict[str, object], sentence: str) -> Result:
+    """Return `fields` as the result, and print the sentence unless the output is JSON."""
+    if arguments.output != "json":
         print(sentence.format(**fields))
-    return OK
+    return Result(fields)

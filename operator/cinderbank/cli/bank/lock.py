@@ -5,29 +5,35 @@ from __future__ import annotations
 import sys
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
 
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata import state
 from cinderbank.bank.object_lock.locks import lock_entire_backup, require_enabled
 from cinderbank.bank.store.versions import as_versioned
-from cinderbank.cli.bank.arguments import RUN_OR_NOT
+from cinderbank.cli.bank.arguments import ALL_NAMESPACES, RUN_OR_NOT, ResultOptions, run_in_banks
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import Result
 from cinderbank.errors import DataCorrupt, Forbidden
+
+if TYPE_CHECKING:
+    from cinderbank.cli.bank.all_banks import AllResults
+
+_COLUMNS = "backupID volumeID lockedUntil problem"
 
 
 @dataclass(frozen=True, kw_only=True)
-class LockOptions(BankOptions, OutputOptions):
+class LockOptions(ResultOptions):
     dry_run: bool
     run: bool
 
 
-@options(LockOptions, RUN_OR_NOT, *BANK_AND_OUTPUT)
+@options(LockOptions, RUN_OR_NOT, ALL_NAMESPACES, *BANK_AND_OUTPUT)
 def lock(arguments: LockOptions) -> int:
     """Reapply S3 Object Lock to this site's backups, as their commit records specify.
 
@@ -41,6 +47,10 @@ def lock(arguments: LockOptions) -> int:
     Examples:
       cinderbank bank lock --bank bank.yaml --run
     """
+    return run_in_banks(arguments, _lock_bank, partial(_print_all, arguments))
+
+
+def _lock_bank(arguments: LockOptions) -> Result:
     rows = []
     with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
         store = as_versioned(bank.store)
@@ -66,10 +76,16 @@ def lock(arguments: LockOptions) -> int:
             except DataCorrupt as error:
                 damage = error.message
             rows.append({"backupID": key.backup_id, "volumeID": key.volume_id, "lockedUntil": until, "problem": damage})
-    if arguments.output == "json":
-        formats.print_json({"ran": arguments.run, "backups": rows})
-    elif formats.print_table("backupID volumeID lockedUntil problem", rows) == 0:
+    if arguments.prints_own_table:
+        formats.print_table(_COLUMNS, rows)
+    if not rows and arguments.output != "json":
         print(f"no backup of site {bank.site} has a lock in its commit record", file=sys.stderr)
     if rows and not arguments.run:
         print("nothing was locked; add --run to do it", file=sys.stderr)
-    return DAMAGED if any(row["problem"] for row in rows) else OK
+    return Result({"ran": arguments.run, "backups": rows}, DAMAGED if any(row["problem"] for row in rows) else OK)
+
+
+def _print_all(arguments: LockOptions, results: AllResults) -> Result:
+    if arguments.output != "json":
+        formats.print_table(f"namespace {_COLUMNS}", results.rows("backups"))
+    return Result({})

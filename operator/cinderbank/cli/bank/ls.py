@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from itertools import chain, islice
+from typing import TYPE_CHECKING
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
@@ -17,17 +18,21 @@ from cinderbank.bank.catalog.listing import CatalogEntry
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage
 from cinderbank.bank.store.interface import run_parallel
-from cinderbank.cli.bank.arguments import FILTER, FilterOptions, build_filters
+from cinderbank.cli.bank.arguments import ALL_NAMESPACES, FILTER, FilterOptions, build_filters, run_in_banks
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
-from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import Result
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.catalog.from_bank import read_backup
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
 from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG
 
+if TYPE_CHECKING:
+    from cinderbank.cli.bank.all_banks import AllResults
+
 DEFAULT_LIMIT = 100
+_COLUMNS = "backupID begun site volumeID sizeBytes storedBytes state name claim"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,9 +49,10 @@ class ListOptions(FilterOptions):
         type=int_arg(1, 1_000_000),
         default=DEFAULT_LIMIT,
         metavar="N",
-        help=f"maximum number of backups, newest first (default: {DEFAULT_LIMIT})",
+        help=f"maximum number of backups of each bank, newest first (default: {DEFAULT_LIMIT})",
     ),
     BUCKET_TIME,
+    ALL_NAMESPACES,
     *BANK_AND_OUTPUT,
 )
 def ls(arguments: ListOptions) -> int:
@@ -58,7 +64,12 @@ def ls(arguments: ListOptions) -> int:
     Examples:
       cinderbank bank list --bank ./backups
       cinderbank bank list --volume db --since "7 days ago" -o json
+      cinderbank bank list -A --bank cluster
     """
+    return run_in_banks(arguments, _list_bank, partial(_print_all, arguments))
+
+
+def _list_bank(arguments: ListOptions) -> Result:
     with open_bank(arguments.bank, at=arguments.bucket_time) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         filters = build_filters(arguments, bank)
@@ -69,12 +80,12 @@ def ls(arguments: ListOptions) -> int:
         found = newest[: arguments.limit]
         more = len(newest) > arguments.limit or any(it for _, it in pages)
         rows = _read_rows(bank, found, damage)
-        if arguments.output == "json":
-            formats.print_json({"backups": list(map(with_json_origin, rows)), "more": more})
-            return OK
+        if not arguments.prints_own_table:
+            listed = map(with_json_origin, rows) if arguments.output == "json" else rows
+            return Result({"backups": list(listed), "more": more})
         locks = " lockedUntil" if bank.lock or any(it.locked_until for it in found) else ""
         first = list(islice(rows, formats.ROWS_PER_BLOCK))
-        columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
+        columns = _COLUMNS + locks
         for optional in ("origin", "server"):
             if any(row[optional] for row in first):
                 columns += f" {optional}"
@@ -82,7 +93,24 @@ def ls(arguments: ListOptions) -> int:
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
-    return OK
+    return Result({})
+
+
+def _print_all(arguments: ListOptions, results: AllResults) -> Result:
+    if arguments.output == "json":
+        return Result({})
+    rows = results.rows("backups")
+    columns = f"namespace {_COLUMNS}"
+    for optional in ("lockedUntil", "origin", "server"):
+        if any(row[optional] for row in rows):
+            columns += f" {optional}"
+    if not formats.print_table(columns, rows) and results.finished:
+        print("no backups", file=sys.stderr)
+    if cut := [each.namespace for each in results.finished if each.document["more"]]:
+        print(
+            f"only the newest {arguments.limit} of {', '.join(cut)} are shown; use --limit N for more", file=sys.stderr
+        )
+    return Result({})
 
 
 def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import parse_qsl, quote, unquote, urlencode
 
 from cinderbank import user_yaml
 from cinderbank.cli.output.formats import say
@@ -74,6 +74,18 @@ def parse_url_fields(url: str) -> dict[str, Any]:
         fields["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
         fields |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
     return _with_query(fields, query)
+
+
+def format_url(fields: dict[str, Any]) -> str:
+    """Return the URL for which `parse_url_fields` gives these fields. A directory must be absolute."""
+    query: dict[str, Any] = {}
+    for name, value in fields.items():
+        if name in _SECTIONS:
+            query |= {f"{name}.{inner}": each for inner, each in value.items()}
+        else:
+            query[name] = value
+    place = Path(query.pop("directory")).as_uri() if "directory" in query else f"s3://{query.pop('bucket')}"
+    return f"{place}?{urlencode(query, doseq=True, safe='/:', quote_via=quote)}".removesuffix("?")
 
 
 def _parse_file_url(url: str) -> str:

@@ -31,7 +31,7 @@ from cinderbank.bank.metadata.state import StoredCommit, site_of, with_recovery_
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_locking
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.versions import HISTORY_ADVICE, LockMode
-from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, parse_url_fields, read_file_fields
+from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, format_url, parse_url_fields, read_file_fields
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, parse_path_or_url
 from cinderbank.cli.bank_config.warnings import new_bank_warning
 from cinderbank.cli.output.formats import camel_case, say
@@ -215,6 +215,26 @@ class BankFile(BaseModel):
 
     def _resolve(self, name: str) -> Path:
         return (self._source.parent if self._source else Path()) / os.path.expanduser(name)
+
+    def url_of_folder(self, folder: str) -> str:
+        """Return the URL of a bank with these settings, in a folder below this location."""
+
+        def absolute(name: str) -> str:
+            return str(self._resolve(name).absolute())
+
+        fields = self.model_dump(mode="json", by_alias=True, exclude_unset=True, exclude_none=True)
+        for name in fields:
+            if name.endswith("File"):
+                fields[name] = absolute(fields[name])
+        fields["keyFiles"] = [absolute(name) for name in self.key_files]
+        if self.web_identity:
+            fields["webIdentity"]["tokenFile"] = absolute(self.web_identity.token_file)
+        if self.directory is None:
+            fields["prefix"] = f"{self.prefix.strip('/')}/{folder}".lstrip("/")
+        else:
+            del fields["endpoint"], fields["bucket"]
+            fields["directory"] = os.path.join(absolute(self.directory), folder)
+        return format_url(fields)
 
     def local_paths(self) -> list[Path]:
         """Return what the bank needs on this machine: this file, the files that it names, and any stored objects."""

@@ -16,14 +16,14 @@ from cinderbank.api.backup_bank import (
     PlainBackups,
 )
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import AnyKind, BackupBank, RecoveryPoint, VolumeBackup
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, RecoveryPoint, VolumeBackup, raw_json, view_as
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.bank.layout import SessionRef, is_site
 from cinderbank.cli import kube_context
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank
-from cinderbank.client.cluster import Cluster, administrators_only, default_banks, split_kind_name, title
-from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
-from cinderbank.kube.client import namespace_may_exist
+from cinderbank.client.cluster import TEAM_ADVICE, Cluster, administrators_only, default_banks, split_kind_name, title
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
+from cinderbank.kube.client import KubeApi, namespace_may_exist
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.summaries import summarize
@@ -41,7 +41,20 @@ class ClusterBankFile(NamedTuple):
     """Reads the Secret with the S3 keys again."""
 
 
+class ClusterBankSurvey(NamedTuple):
+    """What Kubernetes knows of the banks of a ClusterBackupBank."""
+
+    name: str
+    api: KubeApi
+    served: frozenset[str]
+    unserved: frozenset[str]
+    others: tuple[str, ...]
+    """If the user has named no bank: the other ClusterBackupBanks, and the BackupBanks that belong to none."""
+
+
 def _connect(place: ClusterBank) -> Cluster:
+    if place.membership:
+        return Cluster(place.membership.api, place.namespace or "")
     try:
         api, namespace = kube_context.connect(place.kubeconfig, place.context)
     except InvalidSpec as error:
@@ -81,11 +94,63 @@ def find_bank(cluster: Cluster, name: str | None) -> tuple[Raw, Cluster]:
     return raw | {"spec": spec.bank_for(parent, cluster.namespace).dump()}, home
 
 
+def _find_bank_at(place: ClusterBank, cluster: Cluster) -> tuple[Raw, Cluster]:
+    """Like `find_bank`, but a reference with a membership never leads to a team's own BackupBank."""
+    if not (place.membership and place.name):
+        return find_bank(cluster, place.name)
+    with administrators_only(place.name):
+        parent, home = cluster.cluster_bank(place.name)
+    spec = parent.bank_for(place.name, place.namespace) if place.namespace else parent.bank
+    child = BackupBank(cluster.get(BACKUP_BANK, place.name) if place.membership.is_served else None)
+    status = child.raw.get("status") if child.spec.cluster_bank == place.name else None
+    return {"kind": BACKUP_BANK, "metadata": {"name": place.name}, "spec": spec.dump(), "status": status or {}}, home
+
+
+def survey_cluster_bank(place: ClusterBank) -> ClusterBankSurvey:
+    """Find the ClusterBackupBank that `place` names, or the default one. Raises InvalidSpec and what `KubeApi` raises."""
+    cluster = _connect(place)
+    try:
+        parents = {raw["metadata"]["name"]: ClusterBackupBank(raw) for raw in cluster.all(CLUSTER_BACKUP_BANK)}
+        banks = [BackupBank(raw) for raw in cluster.all(BACKUP_BANK, everywhere=True)]
+    except SourceGone:  # the CRD is optional
+        parents = {}
+        banks = []
+    except Forbidden as error:
+        error.message += f". Only an administrator can use --all-namespaces. {TEAM_ADVICE}"
+        raise
+    name = _choose_parent(place.name, parents)
+    unserved = frozenset(parents[name].status.unserved_banks or ())
+    children = [each for each in banks if each.metadata.name == name and each.spec.cluster_bank == name]
+    served = frozenset(each.metadata.namespace for each in children) - unserved
+    others = [f"cbank/{each}" for each in parents if each != name]
+    own_banks = [each.metadata for each in banks if not each.spec.cluster_bank]
+    others += (f"bank/{each.name} of namespace {each.namespace}" for each in own_banks)
+    return ClusterBankSurvey(name, cluster.api, served, unserved, () if place.name else tuple(others))
+
+
+def _choose_parent(name: str | None, parents: Mapping[str, ClusterBackupBank]) -> str:
+    if not parents:
+        raise InvalidSpec(
+            "--all-namespaces opens the banks of a ClusterBackupBank, and this cluster has none; choose a namespace"
+            " with --namespace"
+        )
+    specs = {
+        each: view_as(BackupBankSpec, {**raw_json(it.spec.bank), "clusterBank": each}) for each, it in parents.items()
+    }
+    candidates = [name] if name else default_banks(specs)
+    if len(candidates) != 1 or candidates[0] not in parents:
+        problem = f"there is no ClusterBackupBank {name!r}" if name else "there are several ClusterBackupBanks"
+        raise InvalidSpec(
+            f"--all-namespaces: {problem}; choose one with --bank, or with --to for a target: {format_names(parents)}"
+        )
+    return candidates[0]
+
+
 @contextmanager
 def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
     """Yield a BackupBank as a bank configuration file, whose keys stay in memory. With a web identity, it names no S3
     credentials, so the user's own are used. Raises InvalidSpec and what `KubeApi` raises."""
-    raw, cluster = find_bank(_connect(place), place.name)
+    raw, cluster = _find_bank_at(place, _connect(place))
     spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
     s3, key_status = spec.s3, status.encryption
     secret = s3.credentials_secret_ref
@@ -157,12 +222,15 @@ def volume_backups_by_id(place: ClusterBank) -> Mapping[str, str]:
 def committed_backups(place: ClusterBank) -> frozenset[SessionRef]:
     """Return the backups that the Completed VolumeBackups of this BackupBank describe."""
     cluster = _connect(place)
-    bank_name = find_bank(cluster, place.name)[0]["metadata"]["name"]
+    bank_name = place.name if place.membership else find_bank(cluster, place.name)[0]["metadata"]["name"]
     found = set()
     with suppress(Forbidden):  # a Role for the bank commands needs only the BackupBank and its Secrets
         for raw in cluster.all(VOLUME_BACKUP):
             committed = summarize(raw).committed
-            if committed is not None and VolumeBackup(raw).spec.bank_ref.name == bank_name:
+            spec = VolumeBackup(raw).spec
+            if place.membership and not spec.cloud_credentials_ref.cluster_bank:
+                continue  # it is in a team's own bank, which may have the same name
+            if committed is not None and spec.bank_ref.name == bank_name:
                 site, backup_id, _ = committed
                 found.add(SessionRef(site, backup_id))
     return frozenset(found)

@@ -6,12 +6,23 @@ import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
-from typing import ClassVar, NamedTuple
+from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from cinderbank.cli.option_types import ClusterOptions, first_given
 from cinderbank.errors import InvalidSpec
 
+if TYPE_CHECKING:
+    from cinderbank.kube.client import KubeApi
+
 FILE_VARIABLE = "CINDERBANK_BANK_FILE"
+
+
+class Membership(NamedTuple):
+    """Marks the bank of a ClusterBackupBank, which is opened even if a team has given its own BackupBank that name."""
+
+    api: KubeApi
+    """Shared by the banks of all namespaces, because each new connection may run a credential plugin."""
+    is_served: bool
 
 
 class ClusterBank(NamedTuple):
@@ -21,6 +32,8 @@ class ClusterBank(NamedTuple):
     namespace: str | None
     context: str | None
     kubeconfig: str | None
+    membership: Membership | None = None
+    """Set by --all-namespaces. Without a namespace, the reference then means the prefix above all its banks."""
 
     def __str__(self) -> str:
         return f"bank/{self.name}" if self.name else "the BackupBank"
@@ -35,6 +48,7 @@ class BankOptions(ClusterOptions):
     """The options of a command that opens the bank itself."""
 
     bank: BankPlace
+    all_namespaces: bool = False
     has_two_banks: ClassVar[bool] = False
 
 

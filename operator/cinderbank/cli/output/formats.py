@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cinderbank.cli.output.sanitize import Verbatim, to_printable
 from cinderbank.size_format import format_binary_size
@@ -28,12 +28,20 @@ _HEADINGS = {
     "begun": "STARTED",
     "keptAt": "RETAINED",
     "storedBytes": "ADDED",
+    "currentBytes": "BANK-SIZE",
     "sourceBackupAt": "SOURCE-BACKUP",
     "targetBackupAt": "TARGET-BACKUP",
 }
 """The table headings that differ from their JSON keys."""
 
 Row = Mapping[str, Any]
+
+
+class Result(NamedTuple):
+    """What `-o json` prints, and the exit code."""
+
+    document: Row
+    code: int = 0
 
 
 def say(text: str) -> None:

@@ -105,16 +105,18 @@ def read_backup(
     return Backup.of(described.about, fault, described.fingerprint)
 
 
+class NoSuchVolume(SourceGone):
+    """All names in the bank could be read, and none is the wanted one."""
+
+
 def find_volumes_named(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
     """Return the volumes that have this name or PVC in their first or last backups, or raise SourceGone."""
     points = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
     names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in points)
     if found := sorted({each.key.volume_id for each, aliases in names if name in aliases}):
         return found
-    locked = ""
+    message = f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names."
     if any(each.is_locked for each in points):
-        locked = " Without an encryption key, names in encrypted backups cannot be read."
-    raise SourceGone(
-        f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names.{locked}",
-        reason="BackupNotFound",
-    )
+        message += " Without an encryption key, names in encrypted backups cannot be read."
+        raise SourceGone(message, reason="BackupNotFound")
+    raise NoSuchVolume(message, reason="BackupNotFound")
