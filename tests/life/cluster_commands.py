@@ -127,6 +127,8 @@ def a_team_rolls_back_and_undoes(site):
     site.volume("team", "data").content = "newer"
     assert "an administrator deletes" in site.team("rollback --pvc data --yes --wait").text
     assert site.volume("team", "data").content == "orders"
+    site.run(60)
+    assert "data that is in no backup" in site.admin("get -A").out
     site.team("rollback --undo --pvc data --yes --wait")
     assert site.volume("team", "data").content == "newer"
     path = f"{namespace_path('team')}/persistentvolumeclaims/data"
@@ -178,6 +180,7 @@ def commands_that_need_secrets_tell_a_team_why(site):
     site.add_secret(site.operator_namespace, "bank", {})
     site.run(400)
     assert "administrator" in site.team("describe bank/cluster").out
+    assert "ask an administrator" not in site.admin("describe bank/cluster").out.lower()
 
 
 def an_administrator_ignores_the_spec_of_a_child(site):
@@ -329,6 +332,15 @@ def init_does_not_warn_of_new_banks(site):
         site.kube.objects[object_path(PARENT, "", "cluster")]["status"]["problems"] = [too_early]
         text = site.admin("init --cluster").text
         assert "WARNING" not in text and "The prefix has" not in text, text
+
+
+def init_does_not_warn_of_a_cluster_without_pvcs(site):
+    with _store(site) as s3:
+        site.new_cluster()
+        site.add_secret(site.operator_namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
+        site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": b"clouds: {openstack: {}}"})
+        text = site.admin(f"{_init(s3, 'production')} --set encryption.keySecretRef.name=bank-key").text
+        assert site.reason(PARENT, "", condition="Protected") == "NothingSelected" and "WARNING" not in text, text
 
 
 def init_with_now_holds_back_namespaces_with_earlier_backups(site):

@@ -158,6 +158,7 @@ def a_new_s3_key_is_tested_and_stored(site):
             assert checked.code == 1 and re.search(r"PROBLEM +S3 keys +BankCredentialsRefused", checked.out), (
                 checked.text
             )
+            assert "is ready" not in checked.out, checked.out
         _follow(site, replace)
         checked = site.command(*doctor).out
         assert "S3 keys" in checked and "BankCredentialsRefused" not in checked, checked

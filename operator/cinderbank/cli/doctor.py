@@ -70,8 +70,10 @@ def doctor(arguments: DoctorOptions) -> int:
     if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
     cluster = cluster_of(arguments)
-    found = chain(examine(cluster, arguments.bank, arguments.credentials), _check_banks(cluster, arguments))
-    return print_findings(found, arguments.output)
+    of_stores = dict(_check_banks(cluster, arguments))
+    refused = [name for name, found in of_stores.items() if any(each.level == "problem" for each in found)]
+    of_cluster = examine(cluster, arguments.bank, arguments.credentials, refused_banks=refused)
+    return print_findings(chain(of_cluster, *of_stores.values()), arguments.output)
 
 
 def _check_ceph(arguments: DoctorOptions) -> Iterator[Finding]:
@@ -98,7 +100,7 @@ def _check_ceph(arguments: DoctorOptions) -> Iterator[Finding]:
     )
 
 
-def _check_banks(cluster: Cluster, arguments: DoctorOptions) -> Iterator[Finding]:
+def _check_banks(cluster: Cluster, arguments: DoctorOptions) -> Iterator[tuple[str, list[Finding]]]:
     """Test the stored S3 credentials of each ready bank: its status may be older than they are. `examine` already
     reports the banks that are not ready."""
     banks = {raw["metadata"]["name"]: raw for raw in cluster.all(BACKUP_BANK)}
@@ -108,9 +110,9 @@ def _check_banks(cluster: Cluster, arguments: DoctorOptions) -> Iterator[Finding
             continue
         place = ClusterBank(name, cluster.namespace, arguments.context, arguments.kubeconfig)
         if name in banks:
-            yield from run_check(s3_permissions.TOPIC, _check_s3_permissions(place, BackupBank(raw).spec))
+            yield name, [*run_check(s3_permissions.TOPIC, _check_s3_permissions(place, BackupBank(raw).spec))]
         elif not banks:
-            yield from run_check(s3_permissions.TOPIC, _check_s3_login(place, ClusterBackupBank(raw).spec.bank))
+            yield name, [*run_check(s3_permissions.TOPIC, _check_s3_login(place, ClusterBackupBank(raw).spec.bank))]
 
 
 def _check_s3_permissions(place: ClusterBank, spec: BackupBankSpec) -> Iterator[Finding]:

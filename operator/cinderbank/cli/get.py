@@ -43,6 +43,7 @@ from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.cluster import KIND_WORDS, KINDS, Cluster, title
 from cinderbank.client.cluster_banks import cluster_bank_problems
+from cinderbank.client.outdated_flaws import without_outdated_flaws
 from cinderbank.client.protection import HARMLESS_STATES, PvcVerdict, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
 from cinderbank.client.staleness import why_bank_is_stale
@@ -122,7 +123,7 @@ def get(arguments: GetOptions) -> int:
     listed = _list_objects(cluster, kinds, arguments)
     found = [raw for raw in listed if not names or names & names_of(raw)]
     if arguments.problems:
-        found = list(filter(needs_attention, found))
+        found = _with_problems(found)
     if kinds == [RECOVERY_POINT]:
         with suppress(Forbidden):
             for bank in cluster.all(BACKUP_BANK, everywhere=arguments.all_namespaces):
@@ -137,6 +138,10 @@ def get(arguments: GetOptions) -> int:
     else:
         _print_tables(found, overview, arguments, cluster.namespace)
     return OK
+
+
+def _with_problems(objects: Sequence[Raw]) -> list[Raw]:
+    return list(filter(needs_attention, without_outdated_flaws(objects)))
 
 
 def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: GetOptions) -> list[Raw]:
@@ -169,10 +174,14 @@ def _read_overview(cluster: Cluster, listed: list[Raw], arguments: GetOptions) -
 
 
 def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, namespace: str) -> None:
+    problem_uids = {raw["metadata"]["uid"] for raw in _with_problems(found)}
     for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
         shown = objects = [raw for raw in found if raw["kind"] == kind]
         if not arguments.kind:
-            shown = [*filter(needs_attention, objects[:-MAX_RECENT]), *objects[-MAX_RECENT:]]
+            shown = [
+                *(raw for raw in objects[:-MAX_RECENT] if raw["metadata"]["uid"] in problem_uids),
+                *objects[-MAX_RECENT:],
+            ]
         rows = [_table_row(raw, arguments) for raw in shown]
         print(end="\n" if number else "")
         print_table(" ".join(name for name in rows[0] if any(row[name] != "" for row in rows)), rows)
@@ -193,7 +202,7 @@ def _print_tables(found: list[Raw], overview: _Overview, arguments: GetOptions, 
         say(f"{suggest(arguments, 'get', 'volumes', '-A')} lists every PVC with its last backup.")
     if not (found or has_summary):
         say(f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {namespace}'}.")
-    elif count := sum(map(needs_attention, found)):
+    elif count := len(problem_uids):
         say(f"{count} with a problem: {suggest(arguments, 'describe', 'NAME')} shows what to do.")
 
 

@@ -88,8 +88,8 @@ def print_retained(volumes: Sequence[Retained], count: int = 0) -> None:
     """Print each volume with the commands that delete it. `count` is their total, if the list may be partial."""
     if not volumes:
         return
-    print("\nRollbacks have retained these volumes, which use quota. An administrator can delete one for good,")
-    print("after which its rollback cannot be undone (docs/rollback.md):")
+    print("\nRollbacks have retained these volumes, which use quota. They may have data that is in no backup.")
+    print("An administrator can delete one for good, after which its rollback cannot be undone (docs/rollback.md):")
     width = max(len(f"{each.namespace}/{each.pvc}") for each in volumes) + 2
     print_labeled(((f"{each.namespace}/{each.pvc}", _describe_retained(each)) for each in volumes), width=width)
     if count > len(volumes):

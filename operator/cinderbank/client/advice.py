@@ -157,9 +157,7 @@ def with_cluster_init(action: str, parent: str) -> str:
 def _for_team(problem: ObjectProblem, parent: str) -> ObjectProblem:
     if "administrator" in problem.action or not _NEEDS_ADMINISTRATOR.search(f"{problem.meaning} {problem.action}"):
         return replace(problem, action=with_cluster_init(problem.action, parent))
-    note = (
-        "The bank and the cloud belong to the cluster, so ask an administrator for the steps that need access to them."
-    )
+    note = "The bank and the cloud belong to the cluster, so only its administrators have access to them."
     return replace(problem, action=f"{note} {with_cluster_init(problem.action, parent)}")
 
 

@@ -24,9 +24,11 @@ def is_working(raw: Raw) -> bool:
 
 
 def _selects_nothing(parent: ClusterBackupBank) -> bool:
-    """Return True if the default policy has no PVC to protect, as after a typing error in the selector."""
+    """Return True if the default policy skips every PVC, as after a typing error in the selector. A cluster without PVCs,
+    such as one that is about to be recovered, lacks nothing."""
     is_meant_to_protect = parent.spec.policy is not None and not is_read_only(parent.spec.bank)
-    return is_meant_to_protect and parent.condition("Protected").reason == "NothingSelected"
+    has_pvcs = parent.status.pvcs is not None and parent.status.pvcs.skipped > 0
+    return is_meant_to_protect and has_pvcs and parent.condition("Protected").reason == "NothingSelected"
 
 
 def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -25,6 +25,7 @@ from cinderbank.client.diagnostics.operator_status import (
     operator_problem,
     read_setting,
 )
+from cinderbank.client.outdated_flaws import without_outdated_flaws
 from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.client.suspension import suspended_site
 from cinderbank.errors import Forbidden, Permanent, format_names
@@ -52,12 +53,15 @@ SLOW_GIB_PER_HOUR = 180
 """The assumed speed at which a cloud converts a volume: 50 MiB/s."""
 
 
-def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
-    """Yield the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
+def examine(
+    cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None, refused_banks: Collection[str] = ()
+) -> Iterator[Finding]:
+    """Yield the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked.
+    `refused_banks` have just failed a test of their store, so they are not called ready, whatever their status says."""
     list(cluster.all(BACKUP_BANK))
     yield from run_check("CRDs", _check_crds(cluster))
     yield from run_check("operator", _check_operator(cluster))
-    yield from run_check("objects", _check_objects(cluster))
+    yield from run_check("objects", _check_objects(cluster, refused_banks))
     yield from run_check("cloud", _check_clouds(cluster, bank, credentials))
 
 
@@ -91,12 +95,12 @@ def _check_operator(cluster: Cluster) -> Iterator[Finding]:
         yield Finding("note", "ceph", f"The operator's Ceph keys stay in its namespace. `{command}` checks them.")
 
 
-def _check_objects(cluster: Cluster) -> Iterator[Finding]:
+def _check_objects(cluster: Cluster, refused_banks: Collection[str]) -> Iterator[Finding]:
     parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK))
-    yield from examine_cluster_banks(parents)
+    yield from examine_cluster_banks(parents, refused_banks)
     for kind, word in KIND_WORDS.items():
         objects = list(cluster.all_if_served(kind))
-        yield from examine_objects(objects)
+        yield from examine_objects(without_outdated_flaws(objects), refused_banks)
         if not objects and kind == BACKUP_BANK and parents:
             yield Finding(
                 "note",
@@ -125,16 +129,16 @@ def _check_suspension(cluster: Cluster, policies: Sequence[Raw]) -> Iterator[Fin
             yield Finding("note", "policy", text)
 
 
-def examine_cluster_banks(parents: Sequence[Raw]) -> Iterator[Finding]:
+def examine_cluster_banks(parents: Sequence[Raw], refused_banks: Collection[str] = ()) -> Iterator[Finding]:
     for raw in parents:
-        if is_working(raw):
+        if is_working(raw) and raw["metadata"]["name"] not in refused_banks:
             yield Finding("ok", "cbank", f"{title(raw)} is ready: {describe_activity(raw)}.")
         for problem in cluster_bank_problems(raw):
             level: Level = "warning" if is_working(raw) or problem.passes else "problem"
             yield Finding(level, "cbank", f"{title(raw)}: {format_problem(problem)}")
 
 
-def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
+def examine_objects(objects: Sequence[Raw], refused_banks: Collection[str] = ()) -> Iterator[Finding]:
     """Yield findings about objects, one for each kind and reason. The problem of an ended run is only a warning."""
     by_reason: dict[tuple[Level, str, str], list[tuple[str, ObjectProblem]]] = defaultdict(list)
     for raw in objects:
@@ -142,7 +146,8 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
         for problem in find_problems(raw):
             if not problem.passes and problem.reason != "Canceled":
                 by_reason[level, KIND_WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
-        if raw["kind"] == BACKUP_BANK and is_ready(raw) and not why_bank_is_stale(BackupBank(raw), datetime.now(UTC)):
+        is_ready_bank = raw["kind"] == BACKUP_BANK and is_ready(raw) and raw["metadata"]["name"] not in refused_banks
+        if is_ready_bank and not why_bank_is_stale(BackupBank(raw), datetime.now(UTC)):
             bank = BackupBank(raw)
             encryption = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode

@@ -204,8 +204,8 @@ class ClusterAccess:
         if raw is not None and (was_admitted or self._find_selected(raw, namespace)):
             return self._validated_spec(raw)
         raise Forbidden(
-            f"ClusterBackupBank {name} does not exist, is not accepted, or does not select namespace {namespace}; ask"
-            " an administrator",
+            f"ClusterBackupBank {name} does not exist, is not accepted, or does not select namespace {namespace}; an"
+            " administrator sees which in its status",
             reason=NOT_SERVED,
         )
 

@@ -106,8 +106,8 @@ def _require_fit(limits: Mapping[str, int], prefixes: Sequence[str], volumes: Se
             raise ResourceFailed(
                 f"this namespace would have {needed} {unit} besides its PVCs (restores, drills, standbys, retained"
                 " volumes, and restored volumes whose PVC has a StorageClass of another volume type), and its"
-                f" ResourceQuota {prefixes[0]}{resource} allows {limit}. Delete those that you do not need, restore"
-                " with another volume type, or ask an administrator to delete the retained PersistentVolumes or to"
-                " raise the quota",
+                f" ResourceQuota {prefixes[0]}{resource} allows {limit}. Delete those that you do not need, or restore"
+                " with another volume type. An administrator can also delete the retained PersistentVolumes, or raise"
+                " the quota",
                 reason="NamespaceQuotaExceeded",
             )

@@ -75,7 +75,7 @@ def _without_restored_volume(seen: RestoreObserved, context: ReconcileContext) -
     if any(each.id == volume_id and each.status != "deleting" for each in seen.volumes):
         message = (
             f"volume {volume_id} is not deleted: an administrator has deleted its PersistentVolume, so it may have been"
-            " given to another team. Ask the administrator to delete it in Cinder"
+            " given to another team. An administrator can delete it in Cinder"
         )
         context.records.event(NOT_OWNER, message, warning=True)
     return replace(seen, volumes=others)

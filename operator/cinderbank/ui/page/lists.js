@@ -203,8 +203,8 @@ export const LISTS = {
     optional: true,
     empty: "No rollback has retained a volume.",
     show: (rows) => rows.map(retainedVolume),
-    legend: () => el("p.muted.legend", "Rollbacks have replaced these volumes, which use quota. An administrator can delete one for good"
-      + " with the command shown. Its rollback then cannot be undone."),
+    legend: () => el("p.muted.legend", "Rollbacks have replaced these volumes, which use quota. They may have data that is in no backup."
+      + " An administrator can delete one for good with the command shown. Its rollback then cannot be undone."),
   },
   policies: {
     title: "Policies",
