@@ -78,6 +78,7 @@ SIDE_BY_SIDE = {
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py", "tests/unit/cli/backends/test_leftovers.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
+    "ui-overview": pytest("-s", "tests/e2e/test_ui_overview.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/crash/test_ceph.py", "tests/e2e/test_quota.py"),
     "installed": pytest("tests/e2e/test_installed.py"),
     "stores": pytest("tests/contract/bank"),

@@ -13,14 +13,16 @@ import pytest
 from selenium.webdriver.common.keys import Keys
 
 from cinderbank.bank.layout import tombstone
+from cinderbank.client.cluster import CLOUD_ANNOTATION
 from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
+from tests.fakes.small_cloud import SmallCloud
 from tests.rig import apt, kubernetes
 from tests.rig.cluster import Cluster
 from tests.rig.rig import Rig
 from tests.stage.bucket import Bucket
 from tests.stage.cloud import Content, until
-from tests.stage.namespace import GROUP, Object
+from tests.stage.namespace import GROUP, Namespace, Object
 from tests.stage.person import Person
 from tests.stage.site import Stage, backup
 from tests.ui import samples
@@ -71,6 +73,86 @@ def made(a: Running) -> Iterator[tuple[str, Object]]:
 
 
 @pytest.mark.nightly
+def test_an_editor_is_led_through_the_lists_and_forms(browser: Browser, cluster: Cluster) -> None:
+    with command(user(cluster, "shop", "cinderbank-view", "cinderbank-edit")) as ui:
+        browser.driver.get(ui.link())
+        browser.wait("3 Volumes protected")
+        browser.picture("overview")
+        browser.screen(1060, 720)
+        browser.driver.find_element("link text", "shop/data-orders-0").click()
+        browser.wait("Files is disabled", "#refusals")
+        assert browser.enabled_actions() == ["Back up", "Delete", "Drill", "Restore", "Roll back"]
+        browser.picture("volume")
+        browser.click("Drill")
+        browser.wait("Temporary volume 200 GiB", "dialog")
+        browser.driver.back()
+        until(lambda: not browser.value("document.querySelector('dialog').open"), 60, "the end of the dialog")
+        assert "view=volume&" in browser.driver.current_url and "shop/data-orders-0" in browser.text("#volume")
+        browser.driver.back()
+
+        browser.wait("At risk", ".tiles")
+        at_risk = browser.text("[data-key='At risk'] b")
+        browser.driver.find_element("partial link text", "At risk").click()
+        browser.wait(f"Volumes at risk {at_risk} ", "#volumes:only-child")
+        assert "invoices" in browser.text("#volumes") and browser.green() == []
+        browser.click("Protect invoices")
+        browser.wait("Show plan", "dialog")
+        for name, wrong, right, label in (
+            ("keepDaily", "99999", "7", "Keep daily"),
+            ("schedule", "nightly", "@daily", "Schedule"),
+            ("timeZone", "Paris", "Europe/Paris ", "Time zone"),
+            ("name", "Invoices", "invoices ", "Policy name"),
+        ):
+            browser.fill(name, wrong)
+            browser.click("Show plan")
+            browser.wait(f"“{label}” is '{wrong}'", "#plan")
+            assert browser.value("document.querySelector('[aria-invalid=true]').name") == name
+            browser.fill(name, right)
+        assert all("422" in each for each in browser.complaints())
+        browser.click("Show plan")
+        browser.wait("Policy invoices", "#plan")
+        browser.click("Close")
+
+        browser.value("location.hash = 'view=volume&namespace=shop&id=absent'")
+        browser.wait("No volume with the ID absent is known in namespace shop", "#volume:only-child")
+        browser.screen(375, 640, "dark")
+        browser.driver.find_element("link text", "Volumes").click()
+        browser.wait("invoices", "#volumes:only-child")
+        browser.picture("phone")
+        assert browser.complaints() == []
+
+
+@pytest.mark.nightly
+def test_without_a_policy_the_volumes_are_listed_or_unknown(browser: Browser, cluster: Cluster) -> None:
+    cluster.run_kubectl("create", "namespace", "new")
+    bank = samples.bank()
+    bank["metadata"]["annotations"] = {CLOUD_ANNOTATION: "openstack/here"}
+    store(cluster, "new", bank)
+    with SmallCloud(map(samples.volume_id, ("db", "logs", "web"))) as cloud:
+        Namespace(cluster.kubectl, cluster.kubeconfig, "new").secret(
+            "openstack", {"clouds.yaml": json.dumps(cloud.clouds_yaml())}
+        )
+        with command(user(cluster, "new", "cinderbank-view")) as ui:
+            browser.driver.get(ui.link())
+            browser.wait("0 Volumes protected Unknown At risk 0 Running 1 Problem")
+            browser.wait("cannot get resource", "#volumes")
+            assert browser.text("#volumes h2") == "Volumes Unknown"
+        with command(cluster.kubeconfig) as ui:
+            browser.driver.get(ui.link())
+            browser.wait("List the volumes of new", "#volumes")
+            assert not cloud.requests
+            browser.click("List the volumes of new")
+            browser.wait("v0", "#volumes")
+        with command(cluster.kubeconfig, "-n", "new") as ui:
+            browser.driver.get(ui.link())
+            browser.wait("0 Volumes protected 3 At risk 0 Running 1 Problem")
+            browser.click("Protect… a volume")
+            browser.wait("Show plan", "dialog")
+            browser.press("v7 ", Keys.ENTER)
+            browser.wait("The project has no volume 'v7'", "#plan")
+
+
+@pytest.mark.nightly
 def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, cluster: Cluster) -> None:
     with command(user(cluster, "shop", "cinderbank-view")) as ui:
         browser.driver.get(link := ui.link())
@@ -79,43 +161,31 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
         assert re.search("Ready 4 of 4 volumes backed up in [0-9]+ hours", browser.text("#policies"))
         assert "What to do: Free or raise the quota" in browser.text("#problems")
         assert "code=" not in browser.driver.current_url
-        browser.picture("overview")
+        browser.wait("you lack the permission in namespace shop", "#refusals")
+        assert browser.enabled_actions() == []
 
-        browser.tab_to("Restore")
-        focused = browser.value("document.activeElement.ariaLabel")
+        browser.tab_to("uploads")
+        focused = browser.value("document.activeElement.dataset.key")
         store(cluster, "shop", samples.backup("new", 1, fault="VolumeBusy"))  # moves the rows down
         further = samples.running("uploads", 81)
         path = object_path("VolumeBackup", "shop", further["metadata"]["name"])
         cluster.request("PATCH", f"{path}/status", {"status": further["status"]})
         browser.wait("81 %")
         assert sorted(browser.value("[...document.querySelectorAll('progress')].map(bar => bar.value)")) == [64, 81]
-        assert browser.value("document.activeElement.ariaLabel") == focused
+        assert browser.value("document.activeElement.dataset.key") == focused
 
-        browser.press(Keys.ENTER)
-        browser.wait("You may not create restores in namespace shop", "dialog")
-        browser.press(Keys.ESCAPE)
-        for label in ("Back up", "Protect", "Retry", "Cancel", "Delete", "Run now", "Suspend", "Edit"):
-            browser.click(label)
-            browser.wait("You may not", "dialog")
-            assert browser.text("dialog footer") == "Close"
-            browser.press(Keys.ESCAPE)
-
-        browser.screen(1060, 690)
         browser.driver.find_element("link text", "shop/data-orders-0").click()
         browser.wait("Backups 24 ", "#backups")
         assert browser.text("#backups").count("consistent · partly checked · drill passed") == 1
         counted = "document.querySelectorAll('.history rect.{}').length".format
         marks = ("stored", "made.good", "consistent.good", "checked.good", "checked.partly", "drilled.good")
         assert [browser.value(counted(each)) for each in marks] == [24, 24, 24, 15, 7, 1]
-        browser.picture("volume")
-        browser.click("Roll back")
-        browser.wait("You may not create volumerestores", "dialog")
-        browser.press(Keys.ESCAPE)
+        assert browser.enabled_actions() == []
+        assert "Files is disabled" in browser.text("#refusals") and "guestfish" not in browser.text()
 
         browser.screen(375, 640, "dark")
         browser.driver.find_element("link text", "Volumes").click()
         browser.wait("invoices", "#volumes:only-child")
-        browser.picture("phone")
         assert browser.complaints() == []
 
         browser.value("localStorage.clear()")
@@ -193,7 +263,7 @@ def test_after_a_failback_each_superseded_volume_has_one_line(browser: Browser, 
     for each in (samples.bank(), policy, *samples.failback("orders"), *samples.failback("uploads")):
         store(cluster, "failback", each)
     rows = "[...document.querySelectorAll('#volumes tbody tr')].map(row => row.{})".format
-    with command(user(cluster, "failback", "cinderbank-view")) as ui:
+    with command(user(cluster, "failback", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.screen(1060, 885)
         browser.driver.get(ui.link())
         browser.wait("2 Volumes protected 0 At risk 0 Running")
@@ -256,7 +326,7 @@ def test_a_team_sees_the_verdicts_of_the_operator(browser: Browser, cluster: Clu
     path = store(cluster, "team", bank)
     for each in (samples.policy({"orders": 2}, volumesCovered=1), samples.made("orders", 2, claim="orders")):
         store(cluster, "team", each)
-    with command(user(cluster, "team", "cinderbank-view")) as ui:
+    with command(user(cluster, "team", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.screen(1060, 1250)
         browser.driver.get(ui.link())
         browser.wait("1 Volume protected 1 At risk")

@@ -128,8 +128,7 @@ def test_a_user_browses_a_backup_and_downloads_from_it(
             browser.driver.get(ui.link())
             browser.wait("uploads")
             browser.choose("Backups")
-            browser.click("Files uploads")
-            browser.wait("Secrets of bank shop/uploads", "#files")
+            browser.wait("Files is disabled. You may not get the Secrets of bank shop/", "#refusals")
 
         with command(cluster.kubeconfig) as ui:
             browser.driver.get(ui.link())

@@ -28,7 +28,8 @@ def test_it_follows_the_cluster_with_the_rights_of_the_user(site: Site) -> None:
         site.cluster.request("DELETE", first)
         until(lambda: [row["volume"] for row in rows()] == ["second"], 120, "the changes")
 
-        assert reader.call("prepare", **rows()[0])["allowed"] is False
+        assert "You may not create volumerestores" in reader.call("prepare", **rows()[0])["refusal"]
+        assert "drill" in reader.call("permissions", namespace=namespace.name)["refusals"]
         assert "403" in reader.call("plan", backup=rows()[0], credentials="openstack")["error"]
         assert "show the plan first" in reader.call("start", restore="second")["error"]
         assert "request.lists" in reader.call("view", lists=["secrets"])["error"]
@@ -51,6 +52,7 @@ def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site
     deeds = {
         "backup": volume,
         "protect": volume,
+        "drill": {"bank": "main", "site": "paris", "backupID": good["status"]["backupID"]},
         "retry": {"what": "backup", "name": failed["metadata"]["name"]},
         "cancel": {"what": "backup", "name": running["metadata"]["name"]},
         "delete": {"what": "backup", "name": good["metadata"]["name"]},
@@ -58,7 +60,7 @@ def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site
     }
 
     def versions() -> dict[str, str]:
-        paths = (kind_path(kind, namespace.name) for kind in ("VolumeBackup", "VolumeBackupPolicy"))
+        paths = (kind_path(kind, namespace.name) for kind in ("VolumeBackup", "VolumeBackupPolicy", "VolumeRestore"))
         found = (each["metadata"] for path in paths for each in site.cluster.request("GET", path)["items"])
         return {each["name"]: each["resourceVersion"] for each in found}
 

@@ -65,8 +65,9 @@ def _problems_of_banks(site):
     """Return the reasons that the web UI shows after the next catalog sync."""
     site.run(16 * MINUTE, may_doze=True)
     site.run(MINUTE)
-    lists = build_lists(map(to_cached_object, copied(site.all("BackupBank"))), site.clock.now().timestamp())
-    return [row["reason"] for row in lists.rows["problems"]]
+    objects = copied(site.all("BackupBank", "VolumeBackupPolicy"))
+    lists = build_lists(map(to_cached_object, objects), site.clock.now().timestamp())
+    return [row["reason"] for row in lists.rows["problems"] if row["what"] == "bank"]
 
 
 def both_overviews_show_the_divergence_until_the_failback(shop):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Any
 
 from selenium.common.exceptions import StaleElementReferenceException
@@ -70,11 +71,13 @@ class Browser:
         self.press(Keys.ENTER)
 
     def click(self, label: str) -> None:
-        """Clicks the first visible button whose label for a screen reader, or else whose text, begins like this."""
+        """Clicks the first enabled, visible button whose label for a screen reader, or else whose text, begins like this."""
 
         def clicked(driver: WebDriver) -> bool:
             found = "[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button')]"
-            fits = "it => it.checkVisibility() && (it.ariaLabel ?? it.innerText).startsWith(arguments[0])"
+            fits = (
+                "it => !it.disabled && it.checkVisibility() && (it.ariaLabel ?? it.innerText).startsWith(arguments[0])"
+            )
             button = driver.execute_script(f"return {found}.find({fits})", label)
             return bool(button) and (button.click() or True)
 
@@ -91,6 +94,24 @@ class Browser:
     def complaints(self) -> list[str]:
         """Script errors, failed requests and violations of the content security policy since the last call."""
         return [each["message"] for each in self.driver.get_log("browser")]
+
+    def green(self) -> list[str]:
+        """The texts of the green badges and tiles."""
+        return list(self.value("[...document.querySelectorAll('.badge.good, .tiles .good')].map(it => it.innerText)"))
+
+    def enabled_actions(self) -> list[str]:
+        """The texts of the enabled buttons that open a dialog."""
+        return sorted(set(self.value("[...document.querySelectorAll('[data-deed]:enabled')].map(it => it.innerText)")))
+
+    def save_at_both_sizes(self, stem: Path) -> None:
+        """Save the whole page as a phone and as a desktop show it. Neither may need to scroll sideways."""
+        stem.parent.mkdir(parents=True, exist_ok=True)
+        for device, width in (("phone", 375), ("desktop", 1200)):
+            self.screen(width, 700)
+            assert self.value("document.documentElement.scrollWidth") == width
+            self.screen(width, min(self.value("document.documentElement.scrollHeight"), 8000))
+            assert self.driver.save_screenshot(f"{stem}-{device}.png")
+        print(f"saved {stem}-*.png")
 
     def picture(self, name: str) -> None:
         if os.environ.get("CINDERBANK_WRITE_PICTURES") == "1":

@@ -215,6 +215,26 @@ def a_policy_selects_by_no_name_that_means_another_volume(page):
 
 
 @scene
+def a_space_after_a_typed_name_is_dropped(page):
+    page.deeds.confirm(page.plan("protect", volume="logs-2 ", name="typed"))
+    assert page.specs()["VolumeBackupPolicy", "typed"]["selector"] == {"volumeNames": ["logs-2"]}
+    page.kube.drop(object_path("VolumeBackupPolicy", "team", "typed"))
+
+
+@scene
+def a_drill_tests_one_backup_and_leaves_no_volume(page):
+    backup, volumes = page.backup_of_claim("wal", -1), set(page.site.cloud.volumes)
+    plan, result = page.do("drill", "create", **backup)
+    assert page.new == [("VolumeRestore", result["search"])] and plan["lines"]["Volume"] == "team/wal"
+    assert "has not finished" in page.plan("drill", **backup)["warnings"][-1]
+    page.site.run(10 * MINUTE)
+    lists = page.lists()
+    assert lists.proofs.of(lists.backup("team", *backup.values()))["drilled"] == "good"
+    assert page.rows("volumes", claim="team/wal")[0]["lastDrill"]["result"] == "Passed"
+    assert set(page.site.cloud.volumes) == volumes and page.contents() == ["live"] * 2
+
+
+@scene
 def claims_that_were_frozen_together_go_back_together(page):
     first = page.backup_of_claim("data-db-0", -1)
     alone = page.plan("rollback", **first, others="")
@@ -277,7 +297,7 @@ def an_edit_changes_only_its_fields_and_counts_the_deletions(page):
             page.plan("edit", name="db", form=wrong)
     page.change("VolumeBackupPolicy", "nightly", selector={"volumeNames": ["a, b"]})
     form = page.deeds.offer({"deed": "edit", "namespace": "team", "name": "nightly"})["values"]["form"]
-    assert "volumeNames" not in form
+    assert form["volumeNames"] == '"a, b"'
     assert "About" not in str(page.plan("edit", name="nightly", form=form | {"keepLast": "1"})["warnings"])
     page.change("VolumeBackupPolicy", "nightly", suspend=True)  # so the triggers of the last scene are its schedule
     before, count = page.team.policy("nightly")["spec"], len(page.rows("backups", policy="nightly"))
@@ -337,7 +357,8 @@ def what_the_page_does_not_offer_is_refused(page):
         ("delete", {"what": "bank", "name": "main"}, "request.what"),
         ("delete", {"what": "backup", "name": "../secrets/bank"}, "request.name"),
         ("backup", {"volume": "files", "bank": "absent"}, "no BackupBank 'absent'"),
-        ("backup", {}, "request.volume is empty"),
+        ("backup", {}, "Enter the name or ID"),
+        ("protect", {"volume": "  ", "name": "blank"}, "Enter the name or ID"),
         ("rollback", of_no_claim, "is not a backup of a PVC"),
     ):
         with pytest.raises(InvalidSpec, match=said):

@@ -52,9 +52,10 @@ def ui(arguments: UiOptions) -> int:
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
     appliance, downloads = Appliance(partial(open_volume, arguments)), Downloads()
     files = FileBrowser(appliance, downloads)
-    handlers = page.view, page.refresh, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
+    handlers = page.view, page.refresh, page.read_project, page.permissions, page.prepare, page.plan, page.start
+    mutation_handlers = page.offer, page.propose, page.confirm
     file_handlers = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
-    actions = {each.__name__: each for each in (*handlers, *file_handlers)}
+    actions = {each.__name__: each for each in (*handlers, *mutation_handlers, *file_handlers)}
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:  # a signal that is ignored, as under nohup, stays ignored
             signal.signal(number, signal.default_int_handler)
@@ -89,7 +90,6 @@ def _interrupts_deferred() -> Iterator[None]:
 @contextmanager
 def open_volume(arguments: ClusterOptions, source: BackupLocation) -> Iterator[GuestVolume]:
     """Open a backup for file-level restore with the user's own permissions. Raises CinderbankError."""
-    require_guestfish()
     location = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)
     title = f"bank {source.namespace}/{source.bank}"
     with ExitStack() as stack:
@@ -103,6 +103,7 @@ def open_volume(arguments: ClusterOptions, source: BackupLocation) -> Iterator[G
                 f"To read files you need permission to get the Secrets of {title}, which `view` and `cinderbank-edit`"
                 f" do not grant. {error.message}"
             ) from None
+        require_guestfish()  # only now, because installing it would not help a user without the keys
         try:
             bank = stack.enter_context(open_bank(location, writes=True))
         except Unavailable as error:

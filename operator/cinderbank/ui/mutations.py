@@ -10,12 +10,14 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import Raw
 from cinderbank.model import ApiModel, short_repr
+from cinderbank.ui.drills import Drill
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.objects import Cancel, DeleteObject, Retry
 from cinderbank.ui.plans import Mutation, Plans, missing_permission
 from cinderbank.ui.policies import Edit, Resume, RunNow, Suspend
 from cinderbank.ui.protection import BackUp, Protect
 from cinderbank.ui.rollback import RollBack
+from cinderbank.ui.wording import for_the_page, with_buttons
 
 MUTATIONS: Mapping[str, type[Mutation]] = {
     "backup": BackUp,
@@ -24,6 +26,7 @@ MUTATIONS: Mapping[str, type[Mutation]] = {
     "cancel": Cancel,
     "delete": DeleteObject,
     "rollback": RollBack,
+    "drill": Drill,
     "run": RunNow,
     "suspend": Suspend,
     "resume": Resume,
@@ -57,9 +60,13 @@ class Mutations:
         mutation, cluster = self._parse_request(request)
         if denial := missing_permission(cluster, mutation.rights()):  # checked first, so no deletion stops halfway
             raise Forbidden(denial)
-        plan = mutation.plan(cluster, self._lists())
+        try:
+            plan = mutation.plan(cluster, self._lists())
+        except InvalidSpec as error:
+            error.message = with_buttons(error.message)
+            raise
         if isinstance(plan, ObjectProblem):
-            return {"problem": asdict(plan)}
+            return {"problem": asdict(for_the_page(plan))}
         summary = {"lines": dict(plan.lines), "effect": plan.effect, "warnings": list(dict.fromkeys(plan.warnings))}
         return {"plan": self._plans.keep(plan.start), **summary}
 

@@ -15,7 +15,7 @@ from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGon
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
-from cinderbank.ui.retained_cache import RetainedCache
+from cinderbank.ui.surroundings_cache import SurroundingsCache
 
 WATCH_SECONDS = 10
 """Watches are short, because only their end shows that a silent API server is still there."""
@@ -61,7 +61,7 @@ class KindCache(ListWatch):
             self.changes += 1
         found: dict[str, CachedObject] = {}
         for page in self._api.pages(self._path):
-            found.update({raw["metadata"]["uid"]: to_cached_object(raw) for raw in page["items"]})
+            found.update({raw["metadata"]["uid"]: self._summarize(raw) for raw in page["items"]})
             if not self.current_at or not page["metadata"].get("continue"):
                 self.items, self.everywhere, self.error = found, everywhere, None
                 self.changes += 1
@@ -72,8 +72,11 @@ class KindCache(ListWatch):
         if change == "DELETED":
             self.items.pop(raw["metadata"]["uid"], None)
         elif change != "BOOKMARK":
-            self.items[raw["metadata"]["uid"]] = to_cached_object(raw)
+            self.items[raw["metadata"]["uid"]] = self._summarize(raw)
         self.changes += 1
+
+    def _summarize(self, raw: Raw) -> CachedObject:
+        return to_cached_object(raw, self.items.get(raw["metadata"]["uid"]))
 
     def _on_end(self, error: Exception | None) -> float:
         if error is None:
@@ -104,12 +107,12 @@ class ObjectCache:
             self._caches.append(KindCache(cluster, CLUSTER_BACKUP_BANK, everywhere=False))
         for each in self._caches:
             threading.Thread(target=each.follow, name=each.kind, daemon=True).start()
-        self.retained = RetainedCache(cluster.api)
-        self.retained.start()
+        self.surroundings = SurroundingsCache(cluster, everywhere=everywhere)
+        threading.Thread(target=self.surroundings.follow, name="surroundings", daemon=True).start()
 
     @property
     def changes(self) -> int:
-        return self.retained.changes + sum(each.changes for each in self._caches)
+        return self.surroundings.changes + sum(each.changes for each in self._caches)
 
     def items(self) -> list[CachedObject]:
         return [item for each in self._caches for item in each.items.copy().values()]
@@ -120,12 +123,13 @@ class ObjectCache:
         allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
         everywhere = any(each.everywhere for each in allowed)
+        is_read = self.surroundings.was_tried and all(each.current_at for each in allowed)
         return {
             "context": self._cluster.api.context,
             "server": self._cluster.api.address,
             "namespace": None if everywhere else self._cluster.namespace,
-            "complete": bool(allowed) and all(each.current_at for each in allowed),
-            "loading": not failing and not all(each.current_at for each in allowed),
+            "complete": bool(allowed) and is_read,
+            "loading": not failing and not is_read,
             "objects": sum(len(each.items) for each in allowed),
             "outage": _describe_outage(failing[0][1]) if failing else None,
             "currentAt": min((since for since, _ in failing), default=None),

@@ -58,14 +58,19 @@ class Mutation(ApiModel):
         raise NotImplementedError
 
 
+def is_allowed(cluster: Cluster, attributes: Mapping[str, str]) -> bool:
+    """Ask the API server whether the user may make a request. Without a namespace, it means all of them."""
+    review = cluster.api.create(
+        "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": attributes}}
+    )
+    return bool(review["status"]["allowed"])
+
+
 def missing_permission(cluster: Cluster, rights: Iterable[KindPermission]) -> str:
     """Return a message about the first of these permissions that the user lacks in the namespace; empty if none."""
     for verb, kind in rights:
         attributes = {"group": GROUP, "resource": PLURALS[kind], "verb": verb, "namespace": cluster.namespace}
-        review = cluster.api.create(
-            "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": attributes}}
-        )
-        if not review["status"]["allowed"]:
+        if not is_allowed(cluster, attributes):
             return (
                 f"You may not {verb} {PLURALS[kind]} in namespace {cluster.namespace}. Ask for the ClusterRole"
                 " `cinderbank-edit` there."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -16,6 +17,7 @@ from cinderbank.mappings import deep_merge, value_at
 from cinderbank.model import short_repr
 
 MAX_FIELD_CHARACTERS = 1000
+_LISTED_NAME = re.compile(r'\s*(?:("(?:[^"\\]|\\.)*")\s*|([^,]*))(?:,|$)')
 
 
 def _parse_count(text: str) -> int | str:
@@ -24,7 +26,22 @@ def _parse_count(text: str) -> int | str:
 
 
 def _parse_names(text: str) -> list[str] | None:
-    return [name for each in text.split(",") if (name := each.strip())] or None
+    """Split a list at its commas. A name in double quotes is a JSON string. Raises InvalidSpec."""
+    names = []
+    for quoted, plain in _LISTED_NAME.findall(text):
+        try:
+            names.append(json.loads(quoted) if quoted else plain.strip())
+        except ValueError:
+            raise InvalidSpec(
+                f"{short_repr(quoted)} is not a valid name in quotes; write a backslash as \\\\"
+            ) from None
+    return [name for name in names if name] or None
+
+
+def _format_name(name: str) -> str:
+    """Quote a name that would otherwise change, or hide a mistake such as a space at its end."""
+    is_plain = name == name.strip() and name.isprintable() and "," not in name and not name.startswith('"')
+    return name if is_plain else json.dumps(name, ensure_ascii=not name.isprintable())
 
 
 _FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
@@ -43,7 +60,7 @@ _FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
 
 
 def form_of(spec: Raw) -> dict[str, str]:
-    """Return the form's texts for a spec. Omit values that would not parse back, such as a volume name with a comma."""
+    """Return the form's texts for a spec. Omit values that would not parse back, such as label expressions."""
     form = {}
     for name, (path, parse) in _FIELDS.items():
         text = _format_value(value := value_at(spec, path))
@@ -57,7 +74,9 @@ def form_of(spec: Raw) -> dict[str, str]:
 def _format_value(value: Any) -> str:
     if isinstance(value, dict):
         return format_labels(value.get("matchLabels", {}))
-    return ", ".join(value) if isinstance(value, list) else "" if value is None else str(value)
+    if isinstance(value, list):
+        return ", ".join(map(_format_name, value))
+    return "" if value is None else str(value)
 
 
 def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:

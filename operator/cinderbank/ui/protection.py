@@ -8,7 +8,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Annotated
 
-from pydantic import Field
+from pydantic import StringConstraints
 
 from cinderbank.api.view import EPOCH, AnyKind, BackupBank, VolumeBackup, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
@@ -38,7 +38,7 @@ from cinderbank.ui.policies import format_next_runs
 
 
 class _VolumeMutation(Mutation):
-    volume: Annotated[str, Field(max_length=255)] = ""
+    volume: Annotated[str, StringConstraints(strip_whitespace=True, max_length=255)] = ""
     """The id of a volume of the lists, or a name or id that the user has typed; with a cluster's bank, that of a PVC."""
     bank: str = ""
     credentials: str = ""
@@ -76,7 +76,7 @@ class _VolumeMutation(Mutation):
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
         """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
         if not (self.volume or self.uses_cluster_bank):
-            raise InvalidSpec("request.volume is empty; give the name or ID of a Cinder volume")
+            raise InvalidSpec("Enter the name or ID of a Cinder volume.")
         if is_root_disk(self.volume_id, self.label(lists)) and not self.known(lists).root_disk_of:
             raise InvalidSpec("this root disk has no backup yet that names its server; choose Run now on its policy")
         if cluster.get(BACKUP_BANK, self.bank) is None:
@@ -98,8 +98,13 @@ class _VolumeMutation(Mutation):
     def doubts(self, lists: Lists) -> Iterator[str]:
         if self.known(lists).root_disk_of:
             yield ROOT_DISK_COST
-        if not (self.known(lists).known_by or self.uses_cluster_bank):
-            yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
+        if self.known(lists).known_by or self.uses_cluster_bank:
+            return
+        project = lists.overview.surroundings.projects.get(self.namespace)
+        if project is None:
+            yield "The volumes of the project are unknown, so only the operator can tell whether this volume exists."
+        elif not any(each.id == self.volume_id or each.name == self.volume for each in project):
+            yield f"The project has no volume {self.volume!r}. Check the spelling, unless it was just created."
 
 
 def _describe_cloud(cluster: Cluster, credentials: str) -> str:

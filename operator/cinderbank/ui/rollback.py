@@ -14,7 +14,7 @@ from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.restore.plan import quota_warning
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.restore.planner import start_restores
-from cinderbank.errors import InvalidSpec, SourceGone, format_names
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.model import ObjectName
@@ -81,15 +81,12 @@ class RollBack(Mutation):
         return MutationPlan(lines, effect, start, list(_warnings(plan.restores, omitted)))
 
     def _find_backup(self, lists: Lists) -> Row:
-        wanted = self.namespace, self.bank, self.site, self.backup_id
-        for row in lists.rows["backups"]:
-            if (row["namespace"], row["bank"], row["site"], row["backupID"]) == wanted:
-                if not self._pvc_name(row):
-                    raise InvalidSpec(f"backup {self.backup_id} is not a backup of a PVC in namespace {self.namespace}")
-                if row["fault"]:
-                    raise InvalidSpec(f"backup {self.backup_id} cannot be used ({row['fault']}); choose another one")
-                return row
-        raise SourceGone(f"bank {self.namespace}/{self.bank} shows no backup {self.backup_id!r} of site {self.site!r}")
+        row = lists.backup(self.namespace, self.bank, self.site, self.backup_id)
+        if not self._pvc_name(row):
+            raise InvalidSpec(f"backup {self.backup_id} is not a backup of a PVC in namespace {self.namespace}")
+        if row["fault"]:
+            raise InvalidSpec(f"backup {self.backup_id} cannot be used ({row['fault']}); choose another one")
+        return row
 
     def _pvc_name(self, row: Row) -> str:
         namespace, _, name = str(row["claim"]).partition("/")

@@ -35,7 +35,17 @@ FILES = {
     "/page.css": ("page.css", "text/css"),
     **{
         f"/{name}.js": (f"{name}.js", "text/javascript")
-        for name in ("page", "lists", "backup_history", "dialog", "mutations", "restore", "files", "parts")
+        for name in (
+            "page",
+            "lists",
+            "backup_history",
+            "dialog",
+            "mutations",
+            "restore",
+            "files",
+            "permissions",
+            "parts",
+        )
     },
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }

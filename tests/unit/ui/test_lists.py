@@ -149,8 +149,8 @@ def test_search_and_pages() -> None:
 def test_it_says_what_it_cannot_list() -> None:
     found = lists(policy({}, unprotected={"count": 70, "volumes": listed({"db": None})}), bank(catalog={"leftOut": 9}))
     assert found.counts["atRisk"] == 70
-    assert "70 volumes without a policy" in found.notes[0]
-    assert "the 9 oldest backups" in found.notes[1]
+    assert "70 volumes without a policy" in found.overview.gaps[0].message
+    assert "the 9 oldest backups" in found.notes[0]
 
 
 def test_a_volume_is_found_by_its_claim():

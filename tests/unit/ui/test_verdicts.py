@@ -43,10 +43,10 @@ def test_the_verdict_replaces_what_the_backups_suggest(case: str) -> None:
 def test_pvcs_without_any_backup_are_shown() -> None:
     recreated = verdict("db", "NoBackupYet", hasEarlierBackups=True)
     found = lists(team_bank(recreated, {"name": "gone", "reason": "PVCLost"}, {"name": "new", "reason": "Unbound"}))
-    [row] = found.rows["volumes"]
-    assert row["recoveryCommand"] == "cinderbank rollback -n shop --pvc=db --bank=main"
+    rows = {row["claim"]: row for row in found.rows["volumes"]}
+    assert rows["shop/db"]["recoveryCommand"] == "cinderbank rollback -n shop --pvc=db --bank=main"
     assert found.counts["atRisk"] == 2
-    assert "shop/gone (PVCLost), shop/new (Unbound)" in found.notes[-1]
+    assert (rows["shop/gone"]["state"], rows["shop/new"]["state"]) == ("PVC lost", "Unbound")
 
 
 @pytest.mark.parametrize("has_begun", [True, False])

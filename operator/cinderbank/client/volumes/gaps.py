@@ -26,6 +26,8 @@ class Gap:
     """True if they may be PVCs although the PVCs were asked for."""
     at_risk: int = 0
     """How many volumes are at least known to be at risk because of it, including the listed ones."""
+    namespaces: tuple[str, ...] = ()
+    """The namespaces whose projects would have to be listed to close it."""
 
 
 def find_gaps(by_kind: ByKind, summaries: Mapping[Name, VolumeSummary], surroundings: Surroundings) -> list[Gap]:
@@ -37,7 +39,7 @@ def find_gaps(by_kind: ByKind, summaries: Mapping[Name, VolumeSummary], surround
             f"The volumes of the project are unknown in namespace {format_names(sorted(unknown), most=5)}. Only a"
             " working policy finds those that were never backed up."
         )
-        gaps.append(Gap("projects", message))
+        gaps.append(Gap("projects", message, namespaces=tuple(sorted(unknown))))
     served = {each.metadata.namespace for each in banks if each.spec.cluster_bank}
     reported = {each.metadata.namespace for each in banks if has_complete_report(each)}
     if unknown := {each for each in served - reported if not surroundings.lists_pvcs_of(each)}:
@@ -98,7 +100,7 @@ def _selected_in_project(known: set[str], selections: Iterable[set[str]]) -> set
 
 def _partial_list(policy: str, count: int, listed_count: int, lack: str) -> Gap:
     message = f"Policy {policy} has found {count} volumes without {lack}, but lists only {listed_count} of them."
-    return Gap(f"policy/{policy}", message, at_risk=count)
+    return Gap(f"policy/{policy}", message, at_risk=count, namespaces=(policy.partition("/")[0],))
 
 
 def find_notes(by_kind: ByKind) -> Iterator[str]:

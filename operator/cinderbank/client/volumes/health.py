@@ -12,10 +12,12 @@ from datetime import UTC, datetime
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, VolumeBackupPolicy, VolumeRestore, view_by_kind
 from cinderbank.bank.catalog.backup import KEY_REASONS
 from cinderbank.client.advice import FIRST_STATUS_TIMEOUT, ObjectProblem, bank_of, explain_reason, is_seen
+from cinderbank.client.catalog.sync import SYNC_TIMEOUT_SECONDS
 from cinderbank.client.cluster import CLUSTER_CREDENTIALS, credentials_of, title
 from cinderbank.client.diagnostics.operator_status import serves, why_not_running
 from cinderbank.client.staleness import why_bank_is_stale, why_cluster_bank_is_stale
 from cinderbank.client.volumes.objects import CachedObject, unix_time
+from cinderbank.client.volumes.open_requests import write_times
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -26,6 +28,7 @@ from cinderbank.kube.objects import (
     Name,
     Raw,
 )
+from cinderbank.time_format import format_time
 
 _NOT_SEEN = "NotSeen"
 _S3_KEY_REFUSED = "BankCredentialsRefused"
@@ -42,13 +45,13 @@ class Health:
         self._operators = operators
         self._banks = {(it.namespace, it.name): BackupBank(it.raw) for it in items if it.kind == BACKUP_BANK}
         self._parents = {it.name: ClusterBackupBank(it.raw) for it in items if it.kind == CLUSTER_BACKUP_BANK}
+        self._worked_at = _last_work(items)
         self._silences = dict(self._stale_statuses()) | dict(self._ignored_objects(items))
         self._refusals = dict(self._find_refusals(items))
 
     def operator_problem(self, namespace: str) -> ObjectProblem | None:
         """Return why the operator is known not to work for this namespace."""
-        not_running = why_not_running([each for each in self._operators if serves(each, namespace)])
-        message = not_running or self._silences.get(namespace)
+        message = self._stopped_deployment(namespace) or self._silences.get(namespace)
         return explain_reason(_NOT_SEEN, message.rstrip(".")) if message else None
 
     def bank_problem(self, namespace: str, name: str) -> ObjectProblem | None:
@@ -64,6 +67,10 @@ class Health:
     def cloud_problem(self, namespace: str, credentials: str) -> ObjectProblem | None:
         """Return which object has found these OpenStack credentials (see `credentials_of`) refused."""
         return self._refusals.get(_cloud_key(namespace, credentials))
+
+    def cluster_bank_problem(self, name: str) -> ObjectProblem | None:
+        """Return which object has found the S3 key or the OpenStack credentials of this ClusterBackupBank refused."""
+        return self._refusals.get(("store", name)) or self.cloud_problem("", CLUSTER_CREDENTIALS + name)
 
     def policy_problem(self, policy: VolumeBackupPolicy) -> ObjectProblem | None:
         """Return why the policy cannot make backups, whatever its own status says."""
@@ -82,22 +89,26 @@ class Health:
             elif parent and (message := why_cluster_bank_is_stale(parent, self._now)):
                 yield namespace, f"cbank/{parent.metadata.name}: {message}"
 
+    def _stopped_deployment(self, namespace: str) -> str | None:
+        """Return why no Pod serves the namespace, unless an operator outside of the cluster has worked since."""
+        serving = [each for each in self._operators if serves(each, namespace)]
+        changed_at = max((max(write_times(each)) for each in serving), default=0)
+        if 0 < changed_at < self._worked_at.get(namespace, 0):
+            return None
+        return why_not_running(serving)
+
     def _ignored_objects(self, items: Sequence[CachedObject]) -> Iterator[tuple[str, str]]:
-        """Yield the namespaces in which the operator has done nothing since it has left a new object without a status."""
-        worked_at: dict[str, float] = defaultdict(float)
-        ignored: list[CachedObject] = []
-        for item in items:
-            if item.raw is None or item.kind == CLUSTER_BACKUP_BANK or is_seen(view_by_kind(item.raw)):
-                worked_at[item.namespace] = max(worked_at[item.namespace], _last_work_on(item))
-            elif 0 < item.created_at < (self._now - FIRST_STATUS_TIMEOUT).timestamp():
-                ignored.append(item)
+        """Yield the namespaces in which the operator has done nothing since it has left a request without a reaction."""
         served = {namespace for (namespace, _), bank in self._banks.items() if bank.status.last_validation_time}
-        worked_anywhere_at = max(worked_at.values(), default=0)
-        for item in ignored:
-            message = f"no operator has written a status for {title(item.raw or {})} in namespace {item.namespace}"
-            if item.created_at > worked_anywhere_at and item.namespace in served:
+        worked_anywhere_at = max(self._worked_at.values(), default=0)
+        for item in items:
+            if not _is_overdue(item, self._now):
+                continue
+            since = format_time(datetime.fromtimestamp(item.requested_at, UTC))
+            message = f"no operator has reacted to {title(item.raw or {})} in namespace {item.namespace} since {since}"
+            if item.requested_at >= worked_anywhere_at and item.namespace in served:
                 yield from ((namespace, message) for namespace in served)
-            elif item.created_at > worked_at[item.namespace]:
+            elif item.requested_at >= self._worked_at.get(item.namespace, 0):
                 yield item.namespace, message  # the operator may just not serve this namespace
 
     def _find_refusals(self, items: Sequence[CachedObject]) -> Iterator[tuple[tuple[object, ...], ObjectProblem]]:
@@ -132,6 +143,21 @@ class Health:
 
 def _cloud_key(namespace: str, credentials: str) -> tuple[str, str, str]:
     return "cloud", "" if credentials.startswith(CLUSTER_CREDENTIALS) else namespace, credentials
+
+
+def _is_overdue(item: CachedObject, now: datetime) -> bool:
+    # A bank answers only after it has asked its store.
+    limit_seconds = SYNC_TIMEOUT_SECONDS if item.kind == BACKUP_BANK else FIRST_STATUS_TIMEOUT.total_seconds()
+    return item.raw is not None and 0 < item.requested_at < now.timestamp() - limit_seconds
+
+
+def _last_work(items: Iterable[CachedObject]) -> dict[str, float]:
+    """Return when the operator has last provably worked, by namespace."""
+    worked_at: dict[str, float] = defaultdict(float)
+    for item in items:
+        if item.raw is None or item.kind == CLUSTER_BACKUP_BANK or is_seen(view_by_kind(item.raw)):
+            worked_at[item.namespace] = max(worked_at[item.namespace], item.answered_at, _last_work_on(item))
+    return worked_at
 
 
 def _last_work_on(item: CachedObject) -> float:

@@ -24,9 +24,10 @@ from cinderbank.api.view import (
 )
 from cinderbank.api.volume_backup import PvcSource
 from cinderbank.bank.catalog.backup import Backup
-from cinderbank.client.advice import find_problems
+from cinderbank.client.advice import find_problems, is_seen
 from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.root_disks import server_of_root_disk
+from cinderbank.client.volumes.open_requests import WriteTimes, awaits_operator, write_times
 from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.summaries import child_of
@@ -72,6 +73,10 @@ class CachedObject:
     missed_change: str = ""
     root_disk_of: str = ""
     persistent_volume: str = ""
+    requested_at: float = 0
+    """Since when it waits for a reaction of the operator; 0 if it does not, or if that time is unknown."""
+    answered_at: float = 0
+    """When its status was last written."""
 
 
 ByKind = Mapping[str, list[CachedObject]]
@@ -97,7 +102,9 @@ def unix_time(value: object) -> float:
     return found.timestamp() if found else 0
 
 
-def to_cached_object(raw: Raw) -> CachedObject:
+def to_cached_object(raw: Raw, previous: CachedObject | None = None) -> CachedObject:
+    """Summarize an object. `previous` is the summary of its last version."""
+    written = write_times(raw)
     raw["metadata"].pop("managedFields", None)
     resource = ClusterBackupBank(raw) if raw["kind"] == CLUSTER_BACKUP_BANK else view_by_kind(raw)
     metadata, ready = resource.metadata, resource.condition("Ready")
@@ -119,7 +126,21 @@ def to_cached_object(raw: Raw) -> CachedObject:
         root_disk_of=server_of_root_disk(resource) if isinstance(resource, VolumeBackup | RecoveryPoint) else "",
         point=point and point.trimmed(),
         run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
+        requested_at=_requested_at(resource, written, previous),
+        answered_at=written.status,
     )
+
+
+def _requested_at(
+    resource: ResourceView | ClusterBackupBank, written: WriteTimes, previous: CachedObject | None
+) -> float:
+    if isinstance(resource, ClusterBackupBank) or not awaits_operator(resource):
+        return 0
+    if not is_seen(resource):
+        return unix_time(resource.metadata.creation_timestamp)
+    if previous and previous.requested_at and previous.answered_at == written.status:
+        return previous.requested_at  # a second request must not make the wait look new
+    return written.request
 
 
 class _Subject(NamedTuple):

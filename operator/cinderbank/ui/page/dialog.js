@@ -43,6 +43,32 @@ function show(buttonId, ...contents) {
   find("#start").hidden = buttonId !== "start";
 }
 
+// The last parts of a field's path in the API, where the form has another name for it.
+const INPUT_NAMES = {
+  availabilityZone: "zone", bankRef: "bank", cloudCredentialsRef: "credentials", matchLabels: "labels", persistentVolumeClaim: "claim",
+};
+
+/** Returns the visible input for a path such as spec.retention.keepDaily. */
+function inputOf(path) {
+  const parts = path.split(".");
+  const alias = parts.map((part) => Object.hasOwn(INPUT_NAMES, part) && INPUT_NAMES[part]).find(Boolean);
+  const name = alias ?? parts.findLast((part) => !/^\d+$/.test(part));
+  return [...fieldset.querySelectorAll("label input")].find((input) => input.name === name);
+}
+
+/** Returns an error in which the form's labels replace the paths of the API, and marks the fields that it names. */
+function inTermsOfTheForm(message) {
+  // Quoted text is the user's own, and stays as it is.
+  return message.replace(/'[^']*'|\b(?:request|spec)(?:\.\w+)+/g, (path) => {
+    if (path === "spec.retention") return "Retention";
+    const input = !path.startsWith("'") && inputOf(path);
+    if (!input) return path;
+    input.ariaInvalid = "true";
+    input.closest("details")?.setAttribute("open", "");
+    return `“${input.closest("label").textContent.split(/,| \(/)[0]}”`;
+  });
+}
+
 /** Returns the response, or undefined if the dialog has changed meanwhile or the request fails, which shows the error. */
 async function requestWithProgress(request, progressText, buttonAfterError) {
   show(null, el("p.muted", progressText), el("progress", { "aria-label": progressText }));
@@ -52,7 +78,7 @@ async function requestWithProgress(request, progressText, buttonAfterError) {
     const response = await request();
     if (startVersion === contentVersion) return response;
   } catch (error) {
-    if (startVersion === contentVersion) show(buttonAfterError(error), notice("bad", error.message));
+    if (startVersion === contentVersion) show(buttonAfterError(error), notice("bad", inTermsOfTheForm(error.message)));
   }
 }
 
@@ -78,8 +104,9 @@ export async function openDialog(chosen) {
 
 /** Returns the form's values by name. Omits empty ones, so that their defaults apply. */
 function formValues() {
-  const inputs = [...fieldset.querySelectorAll("input")];
-  return Object.fromEntries(inputs.map((it) => [it.name, it.type === "checkbox" ? it.checked : it.value]).filter(([, value]) => value));
+  const valueOf = (input) => (input.type === "checkbox" ? input.checked : input.value.trim()); // phones add a space after a word
+  const entries = [...fieldset.querySelectorAll("input")].map((input) => [input.name, valueOf(input)]);
+  return Object.fromEntries(entries.filter(([, value]) => value));
 }
 
 function renderPlan({ lines, effect, warnings }) {
@@ -95,10 +122,11 @@ function renderPlan({ lines, effect, warnings }) {
 
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
+  for (const input of fieldset.querySelectorAll("input")) input.ariaInvalid = null;
   const response = await requestWithProgress(() => mutation.plan(formValues()), mutation.waiting ?? "Preparing the plan …", () => "show-plan");
   if (response?.problem) {
     const { reason, message } = response.problem;
-    show("show-plan", notice("bad", el("p", el("b", `${reason}: `), message), advice(response.problem)));
+    show("show-plan", notice("bad", el("p", el("b", `${reason}: `), inTermsOfTheForm(message)), advice(response.problem)));
   } else if (response) {
     plan = response;
     show("start", renderPlan(plan));

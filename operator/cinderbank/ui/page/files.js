@@ -9,7 +9,6 @@ const WAITING = {
   Starting: "Starting a virtual machine that reads the backup. Without KVM this takes up to a minute …",
   Busy: "Waiting for the current download or listing to finish …",
 };
-const CLUSTER_BANK_NOTE = "This bank belongs to the cluster, so only administrators can browse it. To get single files, run: cinderbank files get --pvc NAME PATH";
 
 const dialog = find("#files");
 const status = find("#files-status");
@@ -55,9 +54,7 @@ async function browse(session, fileSystem, path, start = 0) {
     dialog.scrollTo(0, 0);
   } catch (error) {
     if (requestNumber !== latestRequest) return;
-    status.replaceChildren(session.inClusterBank && !listing.hasChildNodes()
-      ? notice("warning", CLUSTER_BANK_NOTE, el("details", el("summary", "Why it could not be opened"), error.message))
-      : notice("bad", error.message));
+    status.replaceChildren(notice("bad", error.message));
     const choice = listing.querySelector("select");
     if (choice) choice.value = choice.dataset.shown;
   }
@@ -137,8 +134,8 @@ function download(session, fileSystem, path) {
 }
 
 export function openFiles(row) {
-  const { namespace, bank, site, backupID, inClusterBank } = row;
-  current = { id: call("open_files", { namespace, bank, site, backupID }).then(({ visit }) => visit), downloads: Promise.resolve(), inClusterBank };
+  const { namespace, bank, site, backupID } = row;
+  current = { id: call("open_files", { namespace, bank, site, backupID }).then(({ visit }) => visit), downloads: Promise.resolve() };
   find("#files-title").textContent = `Files of ${row.volume || row.volumeID}`;
   find("#files-subject").textContent = describeBackup(row);
   listing.replaceChildren();

@@ -2,14 +2,16 @@
 
 import { historyChart, describeMarks, legend, historyStrip } from "./backup_history.js";
 import { age, date, formatDue, el, joinParts, number, prose, size, advice } from "./parts.js";
+import { guard } from "./permissions.js";
 
 export const address = (route) => `#${new URLSearchParams(route)}`;
 export const link = (route, ...contents) => el("a", { href: address(route), "data-key": address(route) }, contents);
 
-const badge = (severity, text) => el(`span.badge.${severity}`, text);
+/** A long reason breaks between its words. */
+const badge = (severity, text) => el(`span.badge.${severity}`, text.split(/(?<=[a-z])(?=[A-Z])/).map((word, index) => [index > 0 && el("wbr"), word]));
 const lines = (first, second) => [el("div", first), second && el("small", second)];
 const ageAndDate = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
-const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
+const stateBadge = (row) => badge(row.severity, row.state);
 const volumeName = (row) => row.volume || row.volumeID;
 /** Returns NAMESPACE/PVC if there is a PVC, because the name of its volume is generated. */
 const subjectName = (row) => row.claim || volumeName(row);
@@ -19,13 +21,16 @@ const subjectDetails = (row) => joinParts(
   !row.claim.startsWith(`${row.namespace}/`) && row.namespace);
 /** Returns NAMESPACE/NAME. What a ClusterBackupBank maintains has the same name everywhere, so its namespace stands out. */
 const objectName = ({ namespace, name }, isOfCluster) => (isOfCluster ? [el("b", namespace), `/${name}`] : [`${namespace}/`, el("b", name)]);
-const origin = (row) => row.origin && el("small.origin", row.origin);
+const origin = (row) => row.origin && el("small.origin", row.origin, row.dataAt > 0 && `, with the data of ${date(row.dataAt)}`);
 const noCephNote = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
 const missedChange = (row) => row.missedChange && el("div", lines(badge("warning", "Change missed"), row.missedChange));
-const volumeLink = (row, key, text = subjectName(row)) => el("a", {
-  href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
-  "data-key": joinParts(row.namespace, row.volumeID, key),
-}, el("b", text));
+
+/** A PVC without a known volume has no page. */
+function volumeLink(row, key) {
+  const name = el("b", subjectName(row));
+  const href = address({ view: "volume", namespace: row.namespace, id: row.volumeID });
+  return row.volumeID ? el("a", { href, "data-key": joinParts(row.namespace, row.volumeID, key) }, name) : name;
+}
 
 /** Shows the first warning about newer backups, and counts the rest. The restore plan shows them all in full. */
 const newerWarning = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
@@ -33,25 +38,31 @@ const newerWarning = ([first, ...more]) => first && el("small.newer", first, mor
 /** Returns a button that opens a mutation or the file browser. `subject` must be stable, or a refresh could replace the button mid-click. */
 function button(text, mutation, subject, description) {
   const data = JSON.stringify(subject);
-  return el("button", text, { "aria-label": `${text} ${description}`, "data-deed": mutation, "data-subject": data, "data-key": mutation + data });
+  const detail = mutation === "files" ? subject.bank : subject.what;
+  const action = detail ? `${mutation}/${detail}` : mutation;
+  return el("button", text, guard(subject.namespace, action), { "aria-label": `${text} ${description}`, "data-deed": mutation, "data-subject": data, "data-key": mutation + data });
 }
 
 const buttons = (...all) => all.flat().some(Boolean) && el("div.buttons", all);
 
 function backupButton(text, mutation, backup) {
-  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest, inClusterBank } = backup;
-  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest, inClusterBank };
+  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest } = backup;
+  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest };
   return button(text, mutation, subject, `${volumeName(backup)} as of ${date(time)}`);
 }
 
 const objectButton = (text, { namespace, what, name }) => button(text, text.toLowerCase(), { namespace, what, name }, `${what} ${name}`);
 const canRetry = (run) => run.what !== "check" && ["Failed", "Canceled"].includes(run.phase);
 
+const protectWithBank = ({ namespace, name }) => button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`);
+
 function volumeButtons(row) {
+  if (!row.volumeID) return null;
   const subject = { namespace: row.namespace, volume: row.volume, volumeID: row.volumeID };
   return buttons(
     row.own && !row.policy && button("Protect", "protect", subject, volumeName(row)),
     row.own && button("Back up", "backup", subject, volumeName(row)),
+    row.newest && backupButton("Drill", "drill", row.newest),
     row.newest && backupButton("Restore", "restore", { ...row.newest, isNewest: true }));
 }
 
@@ -82,8 +93,16 @@ function progress(run) {
   ];
 }
 
+function restoredAs({ newPVC, newVolume, volume }) {
+  const name = newPVC || newVolume;
+  return name && name !== volume && [" as ", el("b", name)];
+}
+
 const runTable = table({
-  Operation: (row) => lines([`${row.what} `, el("b", subjectName(row))], `${row.namespace}/${row.name}`),
+  Operation: (row) => [
+    lines([`${row.what} `, el("b", subjectName(row)), restoredAs(row)], `${row.namespace}/${row.name}`),
+    row.dataAt > 0 && el("small", `Data of ${date(row.dataAt)}`),
+  ],
   Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
   Progress: (row) => [progress(row), noCephNote(row), missedChange(row)],
   Time: (row) => lines(age(row.time), row.running ? "created" : "finished"),
@@ -91,6 +110,14 @@ const runTable = table({
     canRetry(row) && objectButton("Retry", row),
     objectButton(row.running && row.what !== "check" ? "Cancel" : "Delete", row)),
 });
+
+function problemButtons(object) {
+  const { namespace, name, what, reason } = object;
+  if (reason === "NotSeen") return null; // no button helps without the operator
+  if (what === "policy") return buttons(button("Run now", "run", { namespace, name }, `policy ${name}`));
+  if (what === "bank" && reason === "NoPolicy") return buttons(protectWithBank(object));
+  return canRetry(object) && buttons(objectButton("Retry", object));
+}
 
 function problem(group) {
   const more = group.count - group.objects.length;
@@ -100,7 +127,7 @@ function problem(group) {
       el("div",
         el("small", joinParts(`${each.what} ${each.namespace && `${each.namespace}/`}${each.name}`, each.volume, each.time && age(each.time))),
         each.message),
-      canRetry(each) && buttons(objectButton("Retry", each))))),
+      problemButtons(each)))),
     more > 0 && el("p", link({ view: "problems", search: group.reason }, `and ${number(more)} more`)),
     advice(group));
 }
@@ -108,7 +135,7 @@ function problem(group) {
 const recreatedNote = (row) => row.recoveryCommand && el("small.newer", badge("warning", "May be empty"),
   " An earlier PVC of this name has backups. This brings them back: ", el("code", row.recoveryCommand));
 
-function clusterBank({ name, site, fault, message, pvcs, notProtected, problems }) {
+function clusterBank({ name, site, state, severity, message, pvcs, notProtected, problems }) {
   const { lost = 0, unbound = 0 } = pvcs;
   const counts = [
     ...["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`),
@@ -121,7 +148,7 @@ function clusterBank({ name, site, fault, message, pvcs, notProtected, problems 
   const pvcsWith = (reason) => names(notProtected.filter((it) => it.reason === reason));
   const entry = (heading, text) => el("li", el("div", el("small", heading), text));
   return el("article",
-    el("h3", name, " ", health(fault, "Ready"), " ", pvcs.unprotected > 0 && badge("bad", "Unprotected PVCs"), " ", lost > 0 && badge("bad", "Lost PVCs")),
+    el("h3", name, " ", badge(severity, state), " ", pvcs.unprotected > 0 && badge("bad", "Unprotected PVCs"), " ", lost > 0 && badge("bad", "Lost PVCs")),
     el("p", lines(counts.some(Boolean) && `PVCs: ${joinParts(...counts)}`, joinParts(`site ${site}`, message))),
     el("ul",
       [...new Set(notProtected.map((it) => it.reason))].map((reason) => entry(`Not protected: ${reason}`, pvcsWith(reason))),
@@ -142,6 +169,9 @@ const access = (bank) => joinParts(bank.readOnly && "Read-only", bank.at && `poi
 const volumeLocation = (row) => joinParts(subjectDetails(row), row.site, row.volumeID.slice(0, 8));
 const backupSummary = (row) => joinParts(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
 
+const DRILL_RESULTS = { Passed: "passed", Failed: "failed", NotTested: "could not run" };
+const lastDrill = ({ lastDrill: drill }) => drill && el(drill.result === "Failed" ? "small.failed" : "small", `Drill ${DRILL_RESULTS[drill.result]} ${age(drill.time)}`);
+
 const supersededBadge = (row) => row.superseded && badge("plain", "Superseded");
 
 /** Returns one line for a superseded volume. */
@@ -154,9 +184,9 @@ const supersededLine = (row) => row.superseded && [
 export function volumeHeader(row) {
   return el("section", { id: "volume" },
     el("header",
-      el("div", el("h2", subjectName(row), " ", badge(row.severity, row.state), " ", supersededBadge(row)),
+      el("div", el("h2", subjectName(row), " ", stateBadge(row), " ", supersededBadge(row)),
         el("small", joinParts(row.claim && row.volume, `namespace ${row.namespace}`, row.volumeID, backupSummary(row))),
-        origin(row), newerWarning(row.warnings), recreatedNote(row)),
+        row.cause && el("small", row.cause), lastDrill(row), origin(row), newerWarning(row.warnings), recreatedNote(row)),
       volumeButtons(row)),
     el("div.card", historyChart(row.nights)),
     legend("The bars show how much data each day's backups added to the bank."));
@@ -170,10 +200,10 @@ export const LISTS = {
   activity: { title: "Activity", empty: "There are no backups, restores or checks.", show: runTable },
   volumes: {
     title: "Volumes",
-    empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
+    empty: "There are no volumes.",
     show: table({
       Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings), recreatedNote(row)],
-      State: (row) => lines(badge(row.severity, row.state), backupSummary(row)),
+      State: (row) => [lines(stateBadge(row), backupSummary(row)), lastDrill(row)],
       "Newest backup": (row) => row.newest && [ageAndDate(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       History: (row) => historyStrip(row.nights),
       Action: volumeButtons,
@@ -186,7 +216,7 @@ export const LISTS = {
     empty: "There are no backups yet.",
     show: table({
       Volume: (row) => [lines(volumeLink(row, joinParts(row.bank, row.backupID)), joinParts(subjectDetails(row), row.backupID)), origin(row)],
-      State: (row) => [lines(health(row.fault, "Ready"), describeMarks(row.proofs)), missedChange(row)],
+      State: (row) => [lines(stateBadge(row), describeMarks(row.proofs)), missedChange(row)],
       Snapshot: (row) => [ageAndDate(row.time), el("div", lock(row))],
       Bank: (row) => lines(joinParts(row.bank, row.site),
         joinParts(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.readBytes !== null && `${size(row.readBytes)} read`,
@@ -194,6 +224,7 @@ export const LISTS = {
       Action: (row) => buttons(
         !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
         !row.fault && backupButton("Files", "files", row),
+        !row.fault && backupButton("Drill", "drill", row),
         backupButton("Restore", "restore", row),
         row.own && !row.past && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
     }),
@@ -208,15 +239,15 @@ export const LISTS = {
   },
   policies: {
     title: "Policies",
-    empty: "There is no policy. Choose Protect beside a volume.",
+    empty: "There is no policy. To create one, choose Protect… beside a bank in the overview.",
     show: table({
       Policy: (row) => [
         lines(objectName(row, row.isDefault), joinParts(`bank ${row.bank}`, row.isDefault ? "default policy of the cluster" : row.manager && `managed by ${row.manager}`)),
         el("small", `Selects ${row.selects}`),
         row.warning && el("div", el("small", prose(row.warning))),
       ],
-      State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
-      "Next run": (row) => (row.nextRun ? lines(formatDue(row.nextRun), date(row.nextRun)) : "–"),
+      State: (row) => lines(stateBadge(row), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
+      "Next run": (row) => (row.nextRun ? lines(formatDue(row.nextRun), date(row.nextRun)) : lines("–")),
       Schedule: (row) => [lines(el("span", { title: row.schedule }, row.runs), row.timeZone), el("small", `Keeps ${row.keeps}`)],
       Action: policyButtons,
     }),
@@ -227,7 +258,7 @@ export const LISTS = {
     empty: "There is no standby. `cinderbank standby` creates one.",
     show: table({
       Standby: (row) => lines(objectName(row), `follows ${row.site}`),
-      State: (row) => lines(health(row.fault, "Ready"), row.fault && row.message),
+      State: (row) => lines(stateBadge(row), row.severity !== "good" && row.message),
       Volumes: (row) => `${number(row.readyVolumes)} of ${number(row.volumes)} ready`,
       "Oldest data (lag)": (row) => ageAndDate(row.oldestSnapshotAt),
     }),
@@ -237,14 +268,14 @@ export const LISTS = {
     empty: "There is no bank. `cinderbank init` creates one.",
     show: table({
       Bank: (row) => lines(objectName(row, row.clusterBank), joinParts(row.site, row.clusterBank && "belongs to the cluster")),
-      State: (row) => lines(health(row.fault, "Ready"), access(row)),
+      State: (row) => lines(stateBadge(row), access(row)),
       Backups: (row) => [
         lines(number(row.backups), joinParts(row.stored && `added ${row.stored}`, row.syncedAt && `synced ${age(row.syncedAt)}`)),
         el("small", row.size ? `Bank size ${row.size}, ${age(row.sizeAt)}` : "Bank size not measured yet"),
       ],
       "Copied to": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
-        button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),
+        protectWithBank({ namespace, name }),
         button("Back up…", "backup", { namespace, bank: name }, `a volume into bank ${name}`)),
     }),
     legend: () => el("p.muted.legend", "The bank size is that of its current objects at the last garbage collection; old versions are not counted."

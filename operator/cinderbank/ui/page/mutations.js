@@ -103,6 +103,13 @@ export const MUTATIONS = {
     ],
   })),
 
+  drill(row) {
+    const { namespace, bank, site, backupID } = row;
+    const appearance = { title: `Test the restore of ${row.claim || row.volume || row.volumeID}`, subject: describeBackup(row), button: "Start drill" };
+    return serverMutation({ deed: "drill", namespace, bank, site, backupID }, appearance, ({ needsCredentials }) => (
+      needsCredentials ? { fields: [credentialsField("")] } : { skipsForm: true }));
+  },
+
   rollback(row) {
     const { namespace, bank, site, backupID } = row;
     const appearance = {

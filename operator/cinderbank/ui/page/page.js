@@ -5,6 +5,7 @@ import { announce, openDialog } from "./dialog.js";
 import { openFiles } from "./files.js";
 import { LISTS, address, link, volumeHeader } from "./lists.js";
 import { age, call, date, el, find, joinParts, notice, number, prose } from "./parts.js";
+import { askForPermissions, guard, refusalNotes } from "./permissions.js";
 
 const REFRESH_MS = 1000;
 const FIRST_ROWS_MS = 50;
@@ -14,16 +15,24 @@ const ROWS_IN_OVERVIEW = 6;
 const PROBLEMS_IN_OVERVIEW = 2;
 const VOLUME_HISTORY_DAYS = 31;
 const OVERVIEW = ["problems", "clusterBanks", "running", "volumes", "retained", "policies", "standbys", "banks"];
+const VOLUME_FILTERS = { protected: "Protected volumes", atRisk: "Volumes at risk", otherSites: "Volumes at other sites" };
+
+/** Formats a number of volumes, of which there may be more than are known. It is never 0 then. */
+function lowerBound(count, isUnknown) {
+  if (!isUnknown) return number(count);
+  return count ? `${number(count)}+` : "Unknown";
+}
 
 function tiles({ counts, complete }) {
-  const tile = (view, count, severity, label) => el(`a.${complete && count ? severity : "muted"}`,
-    { href: address({ view }), "data-key": label }, el("b", complete ? number(count) : "–"), label);
+  const tile = (route, count, severity, label, text = number(count)) => el(`a.${complete && text !== "0" ? severity : "muted"}`,
+    { href: address(route), "data-key": label }, el("b", complete ? text : "–"), label);
+  const volumes = (only) => ({ view: "volumes", only });
   return el("div.tiles",
-    tile("volumes", counts.protected, "good", counts.protected === 1 ? "Volume protected" : "Volumes protected"),
-    tile("volumes", counts.atRisk, "bad", "At risk"),
-    counts.otherSites > 0 && tile("volumes", counts.otherSites, "neutral", "At other sites"),
-    tile("running", counts.running, "neutral", "Running"),
-    tile("problems", counts.problems, "bad", counts.problems === 1 ? "Problem" : "Problems"));
+    tile(volumes("protected"), counts.protected, "good", counts.protected === 1 ? "Volume protected" : "Volumes protected"),
+    tile(volumes("atRisk"), counts.atRisk, counts.atRisk ? "bad" : "warning", "At risk", lowerBound(counts.atRisk, counts.unknown)),
+    counts.otherSites > 0 && tile(volumes("otherSites"), counts.otherSites, "neutral", "At other sites"),
+    tile({ view: "running" }, counts.running, "neutral", "Running"),
+    tile({ view: "problems" }, counts.problems, "bad", counts.problems === 1 ? "Problem" : "Problems"));
 }
 
 function pager(name, { total, start, rows }, route) {
@@ -37,9 +46,9 @@ function pager(name, { total, start, rows }, route) {
     start + ROWS < total && pageLink("Next", start + ROWS));
 }
 
-function catalogAge({ namespace, name, syncedAt }) {
+function catalogAge({ namespace, name, syncedAt }, isInOneNamespace) {
   const text = syncedAt ? `Backups in the banks as of ${date(syncedAt)} (${age(syncedAt)}).` : `Bank ${namespace}/${name} has not been synced yet.`;
-  return el("p.muted.catalog", text, " ", el("button.plain", { "data-key": "sync" }, "Refresh"));
+  return el("p.muted.catalog", text, " ", el("button.plain", { "data-key": "sync" }, isInOneNamespace && guard(namespace, "sync"), "Refresh"));
 }
 
 async function syncCatalogs() {
@@ -52,20 +61,48 @@ async function syncCatalogs() {
   }
 }
 
+/** Says which volumes are unknown, and offers to ask Cinder for those of other namespaces than the user's own. */
+function gapNotice({ text, details, unread }) {
+  const listButton = (namespace) => el("button", { "data-project": namespace, "data-key": `project ${namespace}` }, `List the volumes of ${namespace}`);
+  return notice("warning", prose(text), details.map((each) => el("small", each)), unread.length > 0 && el("div.buttons", unread.map(listButton)));
+}
+
+async function readProject(namespace) {
+  announce("neutral", `Asking Cinder with the credentials of namespace ${namespace} …`);
+  await call("read_project", { namespace }).catch((error) => announce("bad", error.message));
+  refresh();
+}
+
+function emptyText(name, { search, only }) {
+  if (search) return "Nothing matches the search.";
+  return only ? "No volume is in this state." : prose(LISTS[name].empty);
+}
+
+function unknownVolume({ namespace, id }) {
+  return el("section", { id: "volume" },
+    el("header", el("h2", "Unknown volume"), link({ view: "volumes" }, "Show all volumes")),
+    el("div.card", el("p", `No volume with the ID ${id} is known in namespace ${namespace}. It may have been deleted with all its backups.`)));
+}
+
 function section(name, data, route) {
-  const { title, empty, show: showComplete, early = showComplete, legend } = LISTS[name];
+  const { show: showComplete, early = showComplete, legend } = LISTS[name];
+  const title = VOLUME_FILTERS[route.only] ?? LISTS[name].title;
   const page = data.lists[name];
   if (LISTS[name].optional && route.view === "overview" && !page.total) return null;
   const isVolumeHeader = route.view === "volume" && name === "volumes";
-  if (isVolumeHeader && data.complete && page.total) return volumeHeader(page.rows[0]);
+  if (route.view === "volume" && data.complete && !data.lists.volumes.total) return isVolumeHeader && unknownVolume(route);
+  if (isVolumeHeader && data.complete) return volumeHeader(page.rows[0]);
   const show = data.complete ? showComplete : page.total > 0 && !isVolumeHeader && early;
   if (!show) return el("section", el("header", el("h2", title)), el("div.card", el("p.muted", "Not known yet.")));
   const hasBackups = ["volumes", "backups"].includes(name);
-  const emptyText = route.search || isVolumeHeader ? "Nothing matches the search." : prose(empty);
+  const isUnknown = name === "volumes" && data.counts.unknown && !route.search && [undefined, "atRisk"].includes(route.only);
   return el("section", { id: name },
-    el("header", el("h2", title, " ", el("span.muted", number(page.total))), pager(name, page, route)),
-    hasBackups && data.oldestCatalog && catalogAge(data.oldestCatalog),
-    el("div.card", page.total ? show(page.rows) : el("p.muted", emptyText)),
+    el("header", el("h2", title, " ", el("span.muted", lowerBound(page.total, isUnknown))),
+      route.only && link({ view: name, search: route.search }, "Show all volumes"),
+      pager(name, page, route)),
+    hasBackups && data.oldestCatalog && catalogAge(data.oldestCatalog, data.bankNamespaces === 1 || route.namespace),
+    name === "volumes" && data.gaps.map(gapNotice),
+    page.total ? el("div.card", show(page.rows)) : !isUnknown && el("div.card", el("p.muted", emptyText(name, route))),
     data.complete && page.total > 0 && legend?.(),
     hasBackups && data.notes.map((text) => el("p.muted", prose(text))));
 }
@@ -97,6 +134,7 @@ function draw(data, route) {
   if (route.view === "overview") data.lists.problems.rows.splice(PROBLEMS_IN_OVERVIEW);
   const sections = Object.keys(data.lists).map((name) => section(name, data, route));
   patchChildren(find("main"), [route.view === "overview" && !route.search && tiles(data), ...sections]);
+  patchChildren(find("#refusals"), [refusalNotes(sections)]);
   if (!focused.isConnected) {
     const moved = find(`[data-key="${CSS.escape(focused.dataset.key)}"]`);
     (moved ?? find("main")).focus({ preventScroll: true });
@@ -110,16 +148,17 @@ function draw(data, route) {
 }
 
 function currentRoute() {
-  const { view, search = "", start, code, namespace, id } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
+  const { view, search = "", start, code, namespace, id, only } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
   const position = { search, start: parseInt(start) || 0, code };
   if (view === "volume" && namespace && id) return { view, namespace, id, ...position, search: "" };
+  if (view === "volumes" && Object.hasOwn(VOLUME_FILTERS, only)) return { view, only, ...position };
   return { view: Object.hasOwn(LISTS, view) ? view : "overview", ...position };
 }
 
-function viewRequest({ view, search, namespace, id }, start) {
+function viewRequest({ view, search, namespace, id, only }, start) {
   const noon = new Date(Date.now() - 12 * 3600_000).setHours(12, 0, 0, 0) / 1000;
   if (view === "overview") return { lists: OVERVIEW, size: ROWS_IN_OVERVIEW, search, noon };
-  if (view !== "volume") return { lists: [view], size: ROWS, start, search, noon };
+  if (view !== "volume") return { lists: [view], size: ROWS, start, search, noon, only };
   return { lists: ["volumes", "backups"], size: ROWS, start, noon, volume: [namespace, id], nights: VOLUME_HISTORY_DAYS };
 }
 
@@ -138,6 +177,7 @@ async function refresh() {
   try {
     const data = await call("view", viewRequest(route, start));
     if (requestedHash === location.hash) draw(data, route);
+    askForPermissions(refresh);
     if (isNewView && data.complete && (data.lists.volumes || data.lists.backups)) {
       isNewView = false;
       // If this fails, the list still shows the catalog's age.
@@ -152,8 +192,12 @@ async function refresh() {
   if (!document.hidden) timer = setTimeout(refresh, requestedHash === location.hash ? delayMs : 0);
 }
 
-async function navigate() {
+async function navigate(event) {
   const { view, search, code } = currentRoute();
+  const dialog = find("dialog[open]");
+  dialog?.close();
+  // The page is inert behind a dialog, so this was the browser's Back. It closes the dialog, and the page stays.
+  if (dialog && !code) return history.pushState(null, "", event.oldURL);
   if (code) {
     history.replaceState(null, "", location.pathname);
     // An already used login link is harmless if this browser has the token. Otherwise `refresh` reports the error.
@@ -169,13 +213,14 @@ async function navigate() {
 }
 
 find("#search").addEventListener("input", ({ target }) => {
-  const { view } = currentRoute();
+  const { view, only } = currentRoute();
   if (view === "volume") return location.assign(address({ view: "volumes", search: target.value }));
-  history.replaceState(null, "", address({ view, search: target.value }));
+  history.replaceState(null, "", address({ view, ...(only && { only }), search: target.value }));
   refresh();
 });
 find("main").addEventListener("click", ({ target }) => {
   if (target.dataset.key === "sync") syncCatalogs();
+  else if (target.dataset.project) readProject(target.dataset.project);
   else if (target.dataset.deed === "files") openFiles(JSON.parse(target.dataset.subject));
   else if (target.dataset.deed) openDialog(MUTATIONS[target.dataset.deed](JSON.parse(target.dataset.subject)));
 });

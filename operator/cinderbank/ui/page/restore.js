@@ -18,11 +18,7 @@ export function restore(row) {
 
     async prepare() {
       const response = await call("prepare", backup);
-      if (!response.allowed) {
-        return { refusal: `You may not create restores in namespace ${namespace}. Ask for the ClusterRole \`cinderbank-edit\` there.` };
-      }
-      // Two volumes with one name would make backups by name ambiguous.
-      const newName = row.own && row.volume ? `${[...row.volume].slice(0, 240).join("")}-restored` : "";
+      if (response.refusal) return response;
       const zone = field("Availability zone", "zone", "", AS_IN_BACKUP);
       const options = [
         field("Volume type", "volumeType", "", AS_IN_BACKUP),
@@ -34,10 +30,10 @@ export function restore(row) {
       const keepStandby = checkbox("Practice restore: do not take a standby volume", "keepStandby");
       const isOpen = !response.credentials || row.fault;
       if (usesClusterBank(response)) {
-        const pvc = field("Name of the new PVC", "claim", row.claim && `${row.claim.split("/").at(-1).slice(0, 240)}-restored`, { required: "" });
+        const pvc = field("Name of the new PVC", "claim", response.claim, { required: "" });
         return { fields: [pvc, hiddenField("credentials", response.credentials), moreOptions(isOpen, zone, [salvage, keepStandby])] };
       }
-      return { fields: [field("Name of the new volume", "name", newName, AS_IN_BACKUP), moreOptions(isOpen, options, [salvage, keepStandby])] };
+      return { fields: [field("Name of the new volume", "name", response.name, AS_IN_BACKUP), moreOptions(isOpen, options, [salvage, keepStandby])] };
     },
 
     async plan(values) {
