@@ -116,6 +116,7 @@ ALONE = {
         "tests/e2e/test_cluster_bank_stolen_keys.py",
     ),
     "team-files": pytest("-s", "tests/e2e/test_team_files.py"),
+    "drill": pytest("-s", "tests/e2e/test_drill_command.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "flux": pytest("-s", "tests/e2e/test_flux.py"),
     "velero": pytest("-s", "tests/e2e/test_velero.py"),

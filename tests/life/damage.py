@@ -1,10 +1,12 @@
 """Restores and drills of the real operator that meet a lost chunk."""
 
+import json
+
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
 from tests.life.clock import MINUTE
-from tests.life.mishaps import POLICY, RESTORE, Shop
+from tests.life.mishaps import BANK, POLICY, RESTORE, Shop
 
 
 def prepare(clock, folder):
@@ -52,6 +54,19 @@ def a_policy_says_that_its_drill_found_damage(shop):
     shop.site.run(6 * MINUTE)
     drilled = shop.policy("nightly").condition("Drilled")
     assert drilled.reason == "DrillFailed" and "missing or corrupt" in drilled.message, drilled
+
+
+def the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(shop):
+    def results(*options):
+        done = shop.site.command("drill", *options, "-o", "json")
+        return done.code, {row["claim"] or row["name"]: row["result"] for row in json.loads(done.out)["volumes"]}
+
+    shop.change(BANK, "main", copyTo={"name": "offsite"})
+    shop.site.run(10 * MINUTE, may_doze=True)
+    store = shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if f"/chunks/{_backup_ids(shop)[0]}/" in key])
+    assert results() == (1, dict.fromkeys(shop.team.disks, "Passed") | {"files": "Failed"})
+    assert results("files", "--bank", "offsite") == (0, {"files": "Passed"})
 
 
 def a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):

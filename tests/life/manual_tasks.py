@@ -120,7 +120,7 @@ def the_backups_of_a_deleted_namespace_are_found_and_freed(site):
 
 
 def a_team_drills_a_backup_and_saves_the_result(site):
-    [manifest], [commands] = (_blocks("verification.md", "Test a restore with a drill", it) for it in ("yaml", "sh"))
+    [manifest], [commands] = (_blocks("verification.md", "Drill an older backup", it) for it in ("yaml", "sh"))
     drill = yaml.safe_load(manifest)
     del drill["spec"]["cloudCredentialsRef"]
     drill["spec"]["source"]["backupRef"]["name"] = re.search(r"backup/(\S+)", site.team("get backups").out)[1]

@@ -48,6 +48,10 @@ COMMAND_GROUPS = {
         "What to move": "--from --to --namespace --all-namespaces --exclude-namespace --exclude-pvc --force-pvc",
         "New volumes": "--map-class --map-type --map-zone --standby --no-delta",
     },
+    "drill": {
+        "What to test": "--pvc --all-namespaces --exclude",
+        "Temporary volumes": "--parallel --volume-type --availability-zone",
+    },
     "init": {
         "Bank": "--site --bank --key-file --read-only --lock --lock-days --bucket-time",
         "Object store": "--endpoint --bucket --prefix --region --access-key-id-file --secret-access-key-file"

@@ -47,10 +47,11 @@ class ProgressDisplay:
             self._terminal = terminal.TerminalLines()
         self._logged: dict[str, object] = {}
 
-    def show(self, objects: Sequence[Raw]) -> None:
+    def show(self, objects: Sequence[Raw], *, to_come: int = 0) -> None:
+        """`to_come` is the number of objects that the command has yet to create."""
         width = max(len(title(raw)) for raw in objects)
         if self._terminal:
-            self._terminal.show(_screen_lines(objects, width, self._terminal.height))
+            self._terminal.show(_screen_lines(objects, width, self._terminal.height, to_come))
             return
         for raw in objects:
             state = (_phase_of(raw), [each.reason for each in find_problems(raw)], _percent_done(raw) // 10)
@@ -59,12 +60,12 @@ class ProgressDisplay:
                 say(_format_line(raw, width))
 
 
-def _screen_lines(objects: Sequence[Raw], width: int, screen_height: int) -> list[str]:
+def _screen_lines(objects: Sequence[Raw], width: int, screen_height: int, to_come: int = 0) -> list[str]:
     max_lines = max(screen_height - 2, 1)  # the total and the cursor need a line each
     shown = objects if len(objects) <= max_lines else sorted(objects, key=_display_order)[:max_lines]
     lines = [_format_line(raw, width) for raw in shown]
-    if len(objects) > 1:
-        lines.append(f"{sum(map(has_succeeded, objects))} of {len(objects)} completed")
+    if len(objects) + to_come > 1:
+        lines.append(f"{sum(map(has_succeeded, objects))} of {len(objects) + to_come} completed")
     return lines
 
 

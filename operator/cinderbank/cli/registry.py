@@ -30,6 +30,7 @@ SECTIONS = {
         "grant": CliCommand("grant", "grant a namespace the backups of earlier namespaces of its name"),
         "standby": CliCommand("standby", "keep volumes ready for a fast failover"),
         "move": CliCommand("move.command", "move the PVCs of namespaces to another site, as in a failback"),
+        "drill": CliCommand("drill.command", "test the restore of the newest backups, and print a report"),
         "get": CliCommand("get", "list volumes, backups, restores, policies and other objects"),
         "delete": CliCommand("delete", "delete backups with their data, policies and other objects"),
         "ui": CliCommand("ui", "serve the web UI on localhost"),

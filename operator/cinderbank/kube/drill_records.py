@@ -31,7 +31,7 @@ def drills_among(restores: Iterable[Raw]) -> list[VolumeRestore]:
 
 
 def _creation_order(drill: VolumeRestore) -> tuple[datetime, datetime, str]:
-    # Times are whole seconds. A drill that is repeated at once ends after the one before it.
+    # Times have no fractions of a second. A drill that is repeated at once ends after the one before it.
     created_at = drill.metadata.creation_timestamp or EPOCH
     ended_at = drill.status.completed_at or datetime.max.replace(tzinfo=EPOCH.tzinfo)
     return created_at, ended_at, drill.metadata.name

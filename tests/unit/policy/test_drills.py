@@ -172,3 +172,28 @@ def test_none_is_drilled_twice_and_none_before_its_time(
         assert not looks or newest is None or newest - ever[-1].run_at < interval * DAY, "none is left out"
     assert all(each.state is ChildState.GOOD for each in ever)
     assert all(b.run_at - a.run_at >= interval * DAY for a, b in pairwise(ever))
+
+
+def requested(backup, state=ChildState.GOOD, reason=""):
+    return replace(drill_of(backup, state, reason), name="asked", is_requested=True, created_at=END)
+
+
+def test_a_requested_drill_is_the_last_one_but_displaces_none_and_is_never_deleted() -> None:
+    children = [child(0), child(3)]
+    failed = drill_of(children[0], ChildState.FAILED, "VolumeTimeout")
+    for backup in children:
+        assert drilled_condition([requested(backup), failed], {V1}, 0).reason == "DrillsPassed"
+    assert plan(3, children, [failed, requested(children[1])]) == DrillPlan((), 0, ())
+    assert plan(3, children, [requested(children[0]), drill_of(children[1])]).delete == ()
+
+
+def test_a_requested_drill_that_could_not_run_changes_nothing() -> None:
+    children = [child(0), child(3)]
+    drills = [drill_of(children[0]), requested(children[1], ChildState.FAILED, "Canceled")]
+    assert plan(3, children, drills).start == (children[1],)
+    assert drilled_condition(drills, {V1}, 0).reason == "DrillsPassed"
+
+
+def test_damage_that_a_requested_drill_has_found_is_told() -> None:
+    drills = [drill_of(child(0)), requested(child(0), ChildState.FAILED, "DataCorrupt")]
+    assert drilled_condition(drills, {V1}, 0).reason == "DrillFailed"

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Conflict
 from cinderbank.kube.drill_records import DrillResult, drill_result, drilled_pvc, drilled_volume_id, drills_among
 from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.kube.paths import pvc_path
 from cinderbank.policy.volume_selection import REQUESTED_DRILL_LABEL
 
 KEPT_PER_RESULT = 5
 """How many passed drills of a PVC or volume are kept, and how many failed ones."""
+KEPT_WITHOUT_PVC = timedelta(days=400)
+"""How long the drills of a deleted PVC, or of a volume without one, are kept. This outlasts a yearly audit."""
 
 
-def needless_drills(requested: Sequence[VolumeRestore]) -> list[VolumeRestore]:
-    """Return those of the requested drills of one namespace, given oldest first, that may be deleted."""
+def needless_drills(requested: Sequence[VolumeRestore], pvcs: Collection[str], now: datetime) -> list[VolumeRestore]:
+    """Return those of a namespace's requested drills, given oldest first, that may be deleted. `pvcs` exist now."""
     needless = []
     newer: Counter[tuple[str, DrillResult]] = Counter()
     for drill in reversed(requested):
@@ -35,13 +39,17 @@ def needless_drills(requested: Sequence[VolumeRestore]) -> list[VolumeRestore]:
             # Counted by result, so that passed drills never displace the evidence of damage, or the reverse.
             is_needless = newer[subject, result] >= KEPT_PER_RESULT
         newer[subject, result] += 1
-        if is_needless:
+        # PVCs may come and go under new names, and no later drill displaces theirs.
+        has_expired = drilled_pvc(drill) not in pvcs and now - drill.status.completed_at > KEPT_WITHOUT_PVC
+        if is_needless or has_expired:
             needless.append(drill)
     return needless
 
 
 def delete_old_drills(cluster: Cluster) -> None:
     """Delete the needless drills of the namespace. Raises what KubeApi raises."""
-    for drill in needless_drills(drills_among(cluster.all(VOLUME_RESTORE, f"{REQUESTED_DRILL_LABEL}=true"))):
+    requested = drills_among(cluster.all(VOLUME_RESTORE, f"{REQUESTED_DRILL_LABEL}=true"))
+    pvcs = {raw["metadata"]["name"] for raw in cluster.api.list_all(pvc_path(cluster.namespace))}
+    for drill in needless_drills(requested, pvcs, datetime.now(UTC)):
         with suppress(Conflict):  # another object has its name by now
             cluster.api.delete(cluster.path(dict(drill.raw)), drill.metadata.uid)

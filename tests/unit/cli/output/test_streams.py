@@ -173,6 +173,7 @@ ROWS = {
     "delete": Row(
         f"backup/failed --yes {CLUSTER}", "deleted", lambda world: "failed" not in world.objects("volumebackups")
     ),
+    "drill": Row(f"--dry-run {CLUSTER}", "Scope:", code=1),
     "get": Row(f"backups -o json {CLUSTER}", '"running"'),
     "describe": Row(f"backup/done {CLUSTER}", "Completed"),
     "logs": Row(f"backup/done -o json {CLUSTER}", '"lines"'),

@@ -1,0 +1,1 @@
+"""The command `cinderbank drill` and its report."""
