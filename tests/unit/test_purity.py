@@ -98,6 +98,7 @@ RULES = [
     "runs/pvc/storage_class",
     "runs/pvc/creator",
     "runs/pvc/metadata",
+    "runs/pvc/temporary",
     "runs/quota",
     "runs/quota_order",
     "kube/objects",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -25,7 +26,7 @@ from cinderbank.kube.objects import Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import jobs_path, pods_path, pvc_path
 from cinderbank.mappings import deep_merge
-from cinderbank.runs.pvc.temporary import new_files_job_name
+from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.runs.state import required
 
 ROOT = User(0, 0)
@@ -54,7 +55,7 @@ class FilesPlan:
 def plan_files(cluster: Cluster, request: FilesRequest) -> FilesPlan:
     """Raises CinderbankError, also if a quota or an admission rule would refuse one of the objects."""
     bank = cluster.bank(request.backup.bank)
-    name = new_files_job_name()
+    name = files_job_name(secrets.randbits(32))
     restore = _plan_restore(cluster, bank, request.backup, pvc_name(example_pod_name(name)))
     backup = required(restore.backup)
     check = required(restore.check)

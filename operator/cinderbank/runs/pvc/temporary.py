@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import secrets
 from collections.abc import Mapping
 from typing import Any
 
@@ -15,12 +14,13 @@ FILES_VOLUME = "backup"
 _FILES_PVC = re.compile(rf"cinderbank-files-[0-9a-f]{{8}}-[a-z0-9]{{5}}-{FILES_VOLUME}")
 
 
-def new_files_job_name() -> str:
-    return f"cinderbank-files-{secrets.token_hex(4)}"
+def files_job_name(random_bits: int) -> str:
+    """Return the name of the Job of `cinderbank files` for a number of 32 bits."""
+    return f"cinderbank-files-{random_bits:08x}"
 
 
 def is_files_pvc_name(name: str) -> bool:
-    """Return True for the name that the PVC in a Job with a `new_files_job_name` gets."""
+    """Return True for the name that the PVC in a Job with a `files_job_name` gets."""
     return _FILES_PVC.fullmatch(name) is not None
 
 

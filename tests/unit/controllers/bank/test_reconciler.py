@@ -194,6 +194,8 @@ def test_we_sign_as_our_cluster_or_as_the_backup_bank(answers: list[Any], signed
 
     class Api:
         def get(self, path: str) -> Any:
+            if "/podtemplates/" in path:
+                return None
             assert path == "/api/v1/namespaces/kube-system"
             answer = answers.pop(0)
             if isinstance(answer, Exception):
