@@ -2,8 +2,23 @@
 
 import copy
 
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.ui.samples import ago, drill, made, point, policy, team_bank, verdict, volume_id
+
+
+def path_of(raw):
+    name = raw["metadata"]["name"]
+    if raw["kind"] == "PersistentVolume":
+        return persistent_volume_path(name)
+    if raw["kind"] == "Deployment":
+        return f"/apis/apps/v1/deployments/{name}"
+    namespace = raw["metadata"]["namespace"]
+    return (
+        pvc_path(namespace, name)
+        if raw["kind"] == "PersistentVolumeClaim"
+        else object_path(raw["kind"], namespace, name)
+    )
 
 
 def moved(namespace, *objects):

@@ -8,9 +8,11 @@ from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.cli.get_options import GetOptions
 from cinderbank.cli.output.formats import Row, say
+from cinderbank.cli.protection_report import warn_of_root_disks
 from cinderbank.cli.volume_check import Disks, bank_problem
-from cinderbank.cli.volume_rows import EMPTY_ROW, ROOT_DISK, Listing, utc_time, verdict_fields
+from cinderbank.cli.volume_rows import DRILLS, EMPTY_ROW, ROOT_DISK, Listing, utc_time, verdict_fields
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.catalog.from_cluster import catalog_warnings
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.protection import NOT_CONFIRMED, PVC_LOST, UNBOUND
 from cinderbank.client.pvc.retained_volumes import Retained, retained_volumes
@@ -54,16 +56,28 @@ def read_cluster_listing(cluster: Cluster, arguments: GetOptions) -> Listing:
     else:
         for gap in gaps:
             say(f"Warning: {gap.message}")
-    for note in overview.notes:
-        say(f"Warning: {note}")
+    if arguments.lists_cluster:
+        _warn_of_catalogs(overview)
+    if not arguments.lists_only_pvcs:
+        warn_of_root_disks(whole_objects(overview.objects[VOLUME_BACKUP_POLICY]))
     return Listing(
         rows=rows,
         history=list(_history(overview, bank)),
         disks=disks,
         retained=retained,
-        unknown={each.name: each.message for each in gaps},
+        unknown={each.name: each.message for each in gaps} | unknown_drills(overview),
         lacks_pvcs=any(each.hides_pvcs for each in gaps),
     )
+
+
+def unknown_drills(overview: Overview) -> dict[str, str]:
+    return {} if overview.knows_drills else {DRILLS: "You may not list VolumeRestores, so the drills are unknown."}
+
+
+def _warn_of_catalogs(overview: Overview) -> None:
+    for bank in overview.objects[BACKUP_BANK]:
+        for warning in catalog_warnings(bank.raw or {}, newest_only=True):
+            say(f"Warning: in namespace {bank.namespace}, {warning.message}")
 
 
 def retained_in(overview: Overview) -> list[Retained]:

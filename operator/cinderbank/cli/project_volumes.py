@@ -10,7 +10,7 @@ from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.selector import group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes
-from cinderbank.cli.cluster_volumes import cluster_row, retained_in
+from cinderbank.cli.cluster_volumes import cluster_row, retained_in, unknown_drills
 from cinderbank.cli.output.formats import Row, say
 from cinderbank.cli.protection_report import warn_of_root_disks
 from cinderbank.cli.volume_check import Disks, bank_problem, read_project_disks
@@ -65,7 +65,8 @@ def _with_verdicts(
             and (found := bank_problem(BackupBank(item.raw), overview.health))
         ):
             gaps[f"bank/{item.name}"] = found
-    return replace(listing, rows=rows, disks=replace(listing.disks, gaps=gaps), retained=retained_in(overview))
+    disks = replace(listing.disks, gaps=gaps)
+    return replace(listing, rows=rows, disks=disks, retained=retained_in(overview), unknown=unknown_drills(overview))
 
 
 def _build_rows(

@@ -20,6 +20,8 @@ from cinderbank.client.volumes.volume import Volume
 from cinderbank.time_format import format_time
 
 ROOT_DISK = "root disk"
+DRILLS = "drills"
+"""The name under which `Listing.unknown` says that the drills could not be read."""
 MAX_CAUSES = 5
 EMPTY_ROW: Row = {
     "namespace": "",
@@ -107,6 +109,8 @@ def print_rows(listing: Listing, rows: Sequence[Row], arguments: GetOptions, jso
     if project:
         say(f"Cloud: {project.whereabouts}")
     cells = [_cells_of(row, arguments, is_wide=arguments.output == "wide" or project is not None) for row in nested]
+    if DRILLS in listing.unknown:
+        cells = [{**each, "last-drill": "unknown"} for each in cells]
     columns = [name for name in _COLUMNS.split() if name in _ALWAYS_SHOWN or any(each.get(name) for each in cells)]
     if not print_table(" ".join(columns), cells):
         say("Nothing was found, but some volumes are unknown." if listing.unknown else "Nothing was found.")
@@ -117,6 +121,8 @@ def print_rows(listing: Listing, rows: Sequence[Row], arguments: GetOptions, jso
     causes = list(dict.fromkeys(row["cause"] for row in nested if row["cause"]))
     for cause in causes[:MAX_CAUSES]:
         say(f"Warning: {cause}.")
+    if len(causes) > MAX_CAUSES:
+        say("The field `cause` of -o json has the other causes.")
 
 
 def _recovery_advice(row: Row) -> str:

@@ -8,26 +8,12 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
+from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
-from tests.ui.pvc_samples import bound, moved, operator, protected_namespace, pvc, team_policy
+from tests.ui.pvc_samples import bound, moved, operator, path_of, protected_namespace, pvc, team_policy
 from tests.ui.samples import backup, bank, drill, failback, made, policy, team_bank, verdict, volume_id
 
 pytestmark = pytest.mark.usefixtures("bank_file")
-
-
-def path_of(raw):
-    name = raw["metadata"]["name"]
-    if raw["kind"] == "PersistentVolume":
-        return persistent_volume_path(name)
-    if raw["kind"] == "Deployment":
-        return f"/apis/apps/v1/deployments/{name}"
-    namespace = raw["metadata"]["namespace"]
-    return (
-        pvc_path(namespace, name)
-        if raw["kind"] == "PersistentVolumeClaim"
-        else object_path(raw["kind"], namespace, name)
-    )
 
 
 @contextmanager
@@ -165,6 +151,9 @@ def test_what_is_not_known_is_said(kube, run):
     assert "unknown in namespace ops" in run("get volumes -A").err
     assert "incomplete" in run("get volumes -A --max-age 3d", 1).err
     run("get pvc -A --max-age 3d")
+    kube.refused_plurals["volumerestores"] = 403
+    assert re.search("Protected .*Z +unknown", run("get pvc -A").out)
+    del kube.refused_plurals["volumerestores"]
     kube.refused_plurals["persistentvolumeclaims"] = 403
     output = run("get pvc -A -o json", 1)
     assert "shop/db" in rows_of(output) and [each["name"] for each in json.loads(output.out)["unknown"]] == ["pvcs"]

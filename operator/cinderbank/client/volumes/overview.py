@@ -72,6 +72,8 @@ class Overview:
     """What one namespace says about a volume, by namespace and ID."""
     objects: ByKind = field(repr=False)
     surroundings: Surroundings = field(repr=False)
+    knows_drills: bool = True
+    """False if the user may not list VolumeRestores."""
 
     @property
     def current(self) -> list[Volume]:

@@ -46,9 +46,7 @@ def read_overview(
     items += map(to_cached_object, (*(restores or ()), *(parents or ())))
     surroundings = replace(read_surroundings(cluster, everywhere=everywhere), projects=projects or {})
     overview = build_overview(items, time.time(), surroundings)
-    if restores is None:
-        return replace(overview, notes=[*overview.notes, "You may not list VolumeRestores, so the drills are unknown."])
-    return overview
+    return replace(overview, knows_drills=restores is not None)
 
 
 def read_surroundings(cluster: Cluster, *, everywhere: bool) -> Surroundings:

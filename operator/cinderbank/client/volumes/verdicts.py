@@ -111,7 +111,14 @@ def _judge_summary(volume: VolumeSummary, health: Health, now: float) -> Verdict
         return replace(Verdict.of("BackupsFailed"), severity="warning")
     if not policies:
         return replace(Verdict.of("NoPolicy"), severity="warning")
-    return max((_judge_policy(each, health) for each in policies), key=lambda each: each.rank)
+    verdict = max((_judge_policy(each, health) for each in policies), key=lambda each: each.rank)
+    if verdict.reason != PROTECTED:
+        return verdict
+    # The recent backups may all be in another bank than that of the policy.
+    rpo_seconds = min(each.rpo_seconds for each in policies)
+    banks = {(row["namespace"], row["bank"]) for row in protecting(backups, now) if now - row["time"] <= rpo_seconds}
+    problems = [problem for bank in sorted(banks) if (problem := health.bank_problem(*bank))]
+    return Verdict.of(_BANK_NOT_READY, problems[0].message) if len(problems) == len(banks) else verdict
 
 
 def _judge_policy(policy: PolicyCoverage, health: Health) -> Verdict:

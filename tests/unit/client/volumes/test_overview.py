@@ -122,6 +122,7 @@ UNSELECTED = policy({}, unprotected={"count": 1, "volumes": listed({"db": None})
         ("Protected", "ops", [UNSELECTED], OWN),
         ("Protected", "ops", [policy({"db": 99}, lateVolumeIDs=[volume_id("db")]), backup("db", 99)], OWN),
         ("Protected", "shop", [policy({"db": None})], [backup("db", 2, policy="")]),
+        ("BankNotReady", "shop", [policy({"db": None})], [VALID, backup("db", 2, policy=""), stalled(WRONG_KEY, "db")]),
         ("NoPolicy", "ops", [UNSELECTED], [backup("db", 2, policy="")]),
         ("NoBackup", "ops", [UNSELECTED], [UNSELECTED]),
         ("TooOld", "ops", [policy({"db": 50}, fault="NamespaceSuspended")], [policy({"db": 50}), backup("db", 50)]),
