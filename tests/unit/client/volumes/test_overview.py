@@ -202,6 +202,9 @@ def test_every_pvc_has_an_entry():
         *bound("x", namespace="ci"),
         *bound("unseen", namespace="new"),
         *bound("scratch", namespace="cinderbank-system", labels={DEVICE_LABEL: "uid"}),
+        *bound(
+            "cinderbank-files-0123abcd-x7k2p-backup", ownerReferences=[{"apiVersion": "v1", "kind": "Pod", "name": "p"}]
+        ),
         pvc("nfs"),
         persistent_volume("nfs", "nfs.csi.k8s.io"),
         pvc("waiting", phase="Pending"),
