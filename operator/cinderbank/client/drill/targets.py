@@ -162,7 +162,8 @@ def _is_covered(volume: Volume) -> bool:
     """Return True for a PVC, and for another volume that this site backs up. The rest of a project may be anybody's."""
     if volume.pvc or volume.policies:
         return True
-    return bool(volume.backups) and volume.is_own and volume.verdict.reason != ONLY_IN_BANK
+    is_meant = bool(volume.backups) or volume.summary.has_volume_backup  # also if every backup has failed
+    return is_meant and volume.is_own and volume.verdict.reason != ONLY_IN_BANK
 
 
 def _named_volumes(overview: Overview, request: DrillRequest) -> list[Volume]:
