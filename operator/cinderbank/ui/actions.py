@@ -28,7 +28,7 @@ from cinderbank.ui.file_browser import BackupLocation
 from cinderbank.ui.lists import Lists, Row, build_lists
 from cinderbank.ui.mutations import Mutations
 from cinderbank.ui.object_cache import ObjectCache
-from cinderbank.ui.permissions import RESTORE_RIGHTS, SYNC_RIGHTS, find_refusals, may_do_everything
+from cinderbank.ui.permissions import RESTORE_PERMISSIONS, SYNC_PERMISSIONS, find_refusals, may_do_everything
 from cinderbank.ui.plans import Plans, missing_permission, suggested_credentials
 from cinderbank.ui.project_cache import ProjectCache
 from cinderbank.ui.restore_names import suggested_names, volume_names
@@ -189,7 +189,7 @@ class Actions:
         requested, refused = 0, ""
         for row in due[:MAX_SYNCS]:
             cluster = replace(self._cluster, namespace=row["namespace"])
-            if denial := missing_permission(cluster, SYNC_RIGHTS):
+            if denial := missing_permission(cluster, SYNC_PERMISSIONS):
                 refused = denial
             elif row["isSyncing"]:  # a new request would hide for how long the operator has not answered
                 requested += 1
@@ -213,7 +213,7 @@ class Actions:
         """Return the permission that the user lacks for a restore, or else suggested values for its form."""
         backup = BackupToRestore.read(request, "request")
         cluster = replace(self._cluster, namespace=backup.namespace)
-        if denial := missing_permission(cluster, RESTORE_RIGHTS):
+        if denial := missing_permission(cluster, RESTORE_PERMISSIONS):
             return {"refusal": denial}
         names = suggested_names(self._lists(), backup)
         return {**names, "credentials": suggested_credentials(cluster, backup.bank, backup.name)}

@@ -28,7 +28,7 @@ class Drill(Mutation):
     credentials: str = ""
     """Empty for those of the volume's policy, or else the default ones."""
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_RESTORE)]
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:

@@ -51,14 +51,14 @@ class Mutations:
     def offer(self, request: object) -> Raw:
         """Return the permission that the user lacks, or else suggested values for the form."""
         mutation, cluster = self._parse_request(request)
-        if denial := missing_permission(cluster, mutation.rights()):
+        if denial := missing_permission(cluster, mutation.permissions()):
             return {"refusal": denial}
         return {"values": mutation.suggestions(cluster, self._lists())}
 
     def propose(self, request: object) -> Raw:
         """Return the plan of a mutation. If it is possible, the response has an ID for `confirm`."""
         mutation, cluster = self._parse_request(request)
-        if denial := missing_permission(cluster, mutation.rights()):  # checked first, so no deletion stops halfway
+        if denial := missing_permission(cluster, mutation.permissions()):  # checked first, so no deletion stops halfway
             raise Forbidden(denial)
         try:
             plan = mutation.plan(cluster, self._lists())

@@ -46,7 +46,7 @@ def _summary_lines(raw: Raw) -> dict[str, object]:
 class Retry(_ObjectMutation):
     what: Literal["backup", "restore", "drill"]
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("create", self.kind)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
@@ -75,7 +75,7 @@ class Retry(_ObjectMutation):
 class Cancel(_ObjectMutation):
     what: Literal["backup", "restore", "drill"]
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("patch", self.kind)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
@@ -110,7 +110,7 @@ def _raise_if_too_late(raw: Raw, reason: CancelRefusal | None) -> None:
 class DeleteObject(_ObjectMutation):
     what: Literal["backup", "point", "restore", "drill", "check", "policy"]
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         if self.kind == RECOVERY_POINT:  # a VolumeBackup stands in for it
             return [(verb, VOLUME_BACKUP) for verb in ("delete", "patch", "create")]
         verbs = ("delete", "patch") if self.kind in (VOLUME_BACKUP, VOLUME_RESTORE) else ("delete",)

@@ -16,18 +16,18 @@ from cinderbank.model import GROUP
 from cinderbank.ui.mutations import MUTATIONS
 from cinderbank.ui.plans import KindPermission, is_allowed, missing_permission
 
-RESTORE_RIGHTS = [("create", VOLUME_RESTORE)]
-SYNC_RIGHTS = [("patch", BACKUP_BANK)]
+RESTORE_PERMISSIONS = [("create", VOLUME_RESTORE)]
+SYNC_PERMISSIONS = [("patch", BACKUP_BANK)]
 _FILES_OF_A_TEAM = "With the role `edit`, `cinderbank files get --pvc NAME PATH` gets the files of a PVC."
 
 
 def find_refusals(cluster: Cluster, banks: Sequence[BackupBank]) -> dict[str, str]:
     """Return why the user may not do something in the namespace, which has these banks, by the name of the action: that
     of a mutation, MUTATION/WHAT, restore, sync or files/BANK. Raises what KubeApi raises."""
-    refusal_of = cache(lambda right: missing_permission(cluster, [right]))
+    refusal_of = cache(lambda permission: missing_permission(cluster, [permission]))
     refusals = {}
-    for action, rights in _actions():
-        refusals[action] = next(filter(None, map(refusal_of, rights)), "")
+    for action, permissions in _actions():
+        refusals[action] = next(filter(None, map(refusal_of, permissions)), "")
     for bank in banks:
         refusals[f"files/{bank.metadata.name}"] = _files_refusal(cluster, bank)
     return {action: refusal for action, refusal in refusals.items() if refusal}
@@ -41,14 +41,14 @@ def may_do_everything(cluster: Cluster) -> bool:
 
 
 def _actions() -> Iterator[tuple[str, Sequence[KindPermission]]]:
-    yield "restore", RESTORE_RIGHTS
-    yield "sync", SYNC_RIGHTS
+    yield "restore", RESTORE_PERMISSIONS
+    yield "sync", SYNC_PERMISSIONS
     for name, mutation in MUTATIONS.items():
         if what := mutation.model_fields.get("what"):
             for word in get_args(what.annotation):
-                yield f"{name}/{word}", mutation.model_construct(None, what=word).rights()
+                yield f"{name}/{word}", mutation.model_construct(None, what=word).permissions()
         else:
-            yield name, mutation.model_construct().rights()
+            yield name, mutation.model_construct().permissions()
 
 
 def _files_refusal(cluster: Cluster, bank: BackupBank) -> str:

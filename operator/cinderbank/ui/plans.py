@@ -42,11 +42,11 @@ def created_response(runs: Sequence[Raw]) -> Raw:
 
 class Mutation(ApiModel):
     """A change that the browser requests. Its form fields have defaults, because they are still missing when the
-    required permissions (`rights`) are checked."""
+    required `permissions` are checked."""
 
     namespace: ObjectName
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         raise NotImplementedError
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
@@ -66,9 +66,9 @@ def is_allowed(cluster: Cluster, attributes: Mapping[str, str]) -> bool:
     return bool(review["status"]["allowed"])
 
 
-def missing_permission(cluster: Cluster, rights: Iterable[KindPermission]) -> str:
+def missing_permission(cluster: Cluster, permissions: Iterable[KindPermission]) -> str:
     """Return a message about the first of these permissions that the user lacks in the namespace; empty if none."""
-    for verb, kind in rights:
+    for verb, kind in permissions:
         attributes = {"group": GROUP, "resource": PLURALS[kind], "verb": verb, "namespace": cluster.namespace}
         if not is_allowed(cluster, attributes):
             return (

@@ -35,7 +35,7 @@ _OPEN_AGAIN = "Close this dialog and open it again."
 class _PolicyMutation(Mutation):
     name: ObjectName
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("patch", VOLUME_BACKUP_POLICY)]
 
     def load(self, cluster: Cluster) -> Raw:

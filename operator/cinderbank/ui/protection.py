@@ -122,7 +122,7 @@ def _describe_cloud(cluster: Cluster, credentials: str) -> str:
 
 
 class BackUp(_VolumeMutation):
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_BACKUP)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
@@ -182,7 +182,7 @@ class Protect(_VolumeMutation):
     labels: str = ""
     """With a cluster's bank, the PVC labels to select instead of the volume. Empty selects the remaining PVCs."""
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_BACKUP_POLICY)]
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:

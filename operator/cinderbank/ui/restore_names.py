@@ -45,6 +45,6 @@ def volume_names(lists: Lists) -> set[str]:
 
 
 def _pvc_names(lists: Lists, namespace: str) -> set[str]:
-    claims = (row["claim"].partition("/") for row in lists.rows["volumes"] if row["own"])
-    names = {name for own, _, name in claims if own == namespace}
+    labels = (row["claim"].partition("/") for row in lists.rows["volumes"] if row["own"])
+    names = {name for own, _, name in labels if own == namespace}
     return names | {row.get("newPVC", "") for row in lists.rows["activity"] if row["namespace"] == namespace}

@@ -32,7 +32,7 @@ class RollBack(Mutation):
     others: str = ""
     """More PVCs, with spaces or commas between them."""
 
-    def rights(self) -> Sequence[KindPermission]:
+    def permissions(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_RESTORE), ("delete", VOLUME_RESTORE)]  # the plan deletes its dry runs
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
