@@ -191,8 +191,8 @@ class Actions:
             cluster = replace(self._cluster, namespace=row["namespace"])
             if denial := missing_permission(cluster, SYNC_PERMISSIONS):
                 refused = denial
-            elif row["isSyncing"]:  # a new request would hide for how long the operator has not answered
-                requested += 1
+            elif row["isSyncing"] and options.older_than_seconds:
+                continue  # opening a list must not hide for how long the operator has not answered
             elif bank := cluster.get(BACKUP_BANK, row["name"]):
                 request_sync(cluster, bank)
                 requested += 1
