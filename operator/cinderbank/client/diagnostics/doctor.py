@@ -146,8 +146,10 @@ def examine_objects(objects: Sequence[Raw], refused_banks: Collection[str] = ())
         for problem in find_problems(raw):
             if not problem.passes and problem.reason != "Canceled":
                 by_reason[level, KIND_WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
-        is_ready_bank = raw["kind"] == BACKUP_BANK and is_ready(raw) and raw["metadata"]["name"] not in refused_banks
-        if is_ready_bank and not why_bank_is_stale(BackupBank(raw), datetime.now(UTC)):
+        is_ready_bank = raw["kind"] == BACKUP_BANK and is_ready(raw)
+        if is_ready_bank and raw["metadata"]["name"] in refused_banks:
+            yield Finding("warning", "bank", f"{title(raw)} has the status Ready, but fails the test of its S3 keys.")
+        elif is_ready_bank and not why_bank_is_stale(BackupBank(raw), datetime.now(UTC)):
             bank = BackupBank(raw)
             encryption = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode
