@@ -187,8 +187,11 @@ def _life_of_a_history(comparison: Comparison, disks: Sequence[Path], days: int)
     comparison.measure(named.STATS, lambda tool: tool.stats())
     comparison.measure(named.check_of("existence"), lambda tool: tool.check("existence"))
     prune(named.PRUNE, days - 1)
-    remaining = (days - 1) * len(disks)
-    comparison.measure(named.DELETE, lambda tool: tool.delete_oldest(), partial(_require_count, remaining - 1))
+    # A tool that has left out `prune` still has all its backups.
+    counts = {tool.name: tool.count_backups() for tool in comparison.tools}
+    comparison.measure(
+        named.DELETE, lambda tool: tool.delete_oldest(), lambda tool: _require_count(counts[tool.name] - 1, tool)
+    )
     comparison.measure(named.import_of(named.UNCHANGED), lambda tool: tool.back_up(disks[0]))
     comparison.measure(named.GC, lambda tool: tool.gc(), partial(_require_own_backup_of, disks[-1]))
     prune(named.PRUNE_HALF, days - 1 - days // 2)
