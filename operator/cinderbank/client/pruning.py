@@ -87,8 +87,13 @@ def _in_newest_complete_runs(usable: Sequence[Backup]) -> set[str]:
     enough here: only the tags connect a run with its repeats, and tell apart two sets of one name."""
     in_groups = newest_first(usable)
     # The PVCs of a Pod are also part of their policy's run, which a rollback of several applications needs whole.
-    in_runs = [replace(each, run=each.run.without_pod_group()) for each in in_groups]
+    in_runs = [_in_whole_run(each) for each in in_groups]
     return _in_newest_complete_units(in_groups) | _in_newest_complete_units(in_runs)
+
+
+def _in_whole_run(backup: Backup) -> Backup:
+    run = backup.run.without_pod_group()
+    return backup if run is backup.run else replace(backup, run=run)
 
 
 def _in_newest_complete_units(backups: Sequence[Backup]) -> set[str]:
@@ -127,8 +132,7 @@ def _in_runs_with_unlisted_members(usable: Sequence[Backup], now: datetime) -> s
         if now - own.at > SETTLING_TIME:
             continue
         members = runs[own.run.original_id]
-        in_whole_run = replace(own, run=own.run.without_pod_group())
-        if not (own.is_run_complete_with(members) and in_whole_run.is_run_complete_with(members)):
+        if not (own.is_run_complete_with(members) and _in_whole_run(own).is_run_complete_with(members)):
             needed.add(own.backup_id)
     return needed
 

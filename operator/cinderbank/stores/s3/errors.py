@@ -329,10 +329,10 @@ class S3Problem(Exception):
     """True when the store may want a checksum of the body, or another kind of one. There is no code for that."""
     is_network_failure: bool = False
 
-    @property
-    def may_be_overload(self) -> bool:
-        """True when fewer requests at once may help. A proxy that limits connections resets, refuses or ignores them."""
-        return self.refusal is SLOW_DOWN or self.is_network_failure
+    def may_be_overload(self, *, is_retry: bool) -> bool:
+        """Return True if fewer requests at once may help. A proxy that limits connections resets, refuses or ignores
+        them again and again. A first failure means nothing: stores close idle connections, and MinIO one after a 412."""
+        return self.refusal is SLOW_DOWN or (self.is_network_failure and is_retry)
 
     @property
     def cause(self) -> str:

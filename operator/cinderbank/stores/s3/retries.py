@@ -44,6 +44,10 @@ class Tries:
         self._failing_since: float | None = None
 
     @property
+    def has_failed(self) -> bool:
+        return self._failures > 0
+
+    @property
     def _is_abandoned(self) -> bool:
         """True if the request is part of the work that has ended, during an outage, since the request began."""
         return not self.is_clean_up and self._patience.has_given_up()

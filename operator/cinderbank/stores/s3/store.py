@@ -624,7 +624,7 @@ class S3Store(VersionedStore):
                     problem = problem_of_exception(error)
                     if problem is None:
                         raise
-                    outcome.is_slow_down = problem.may_be_overload
+                    outcome.is_slow_down = problem.may_be_overload(is_retry=tries.has_failed)
                 finally:
                     self._in_flight.discard(tries)
             self._http.learnt_region(problem.region)

@@ -147,4 +147,4 @@ def test_too_many_open_files_are_not_taken_for_an_unreachable_store():
     failure.__cause__ = OSError(errno.EMFILE, "Too many open files")
     problem = problem_of_exception(failure)
     assert "ulimit -n" in problem.text
-    assert problem.may_be_overload
+    assert problem.may_be_overload(is_retry=True)

@@ -21,7 +21,7 @@ from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, bank_on
-from tests.fakes.s3_server import CREDENTIALS, error, on, page, serving
+from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, page, serving
 
 SIZE = 4 * MIN_RANGE_BYTES + 3
 BODY, OTHER = random.Random(0).randbytes(SIZE), random.Random(1).randbytes(SIZE)
@@ -166,3 +166,12 @@ def test_a_restore_that_starts_with_more_requests_than_chunks_uses_ranges(tmp_pa
         run_restore(RestoreTransfer(SITE, BACKUP, 1, devices[1], len(content)), bank_on(store, keks=keks), None, meter)
         assert asked(server)[0] == 4
     assert (tmp_path / "target").read_bytes() == content
+
+
+@pytest.mark.parametrize(("resets", "allowed"), [(1, 32), (2, 1)])
+def test_only_a_repeated_reset_lowers_the_number_of_requests(server, resets, allowed):
+    answers = iter([Answer(0, hangs_up=True)] * resets)
+    server.rules.append(lambda _: next(answers, None))
+    with client(server, 32) as store:
+        assert store.get("key", SIZE) == BODY
+        assert store.limiter.pace.allowed == allowed
