@@ -341,6 +341,8 @@ def _wide(rows: Rows) -> Blanks:
     actions = (names.FULL, names.RESTORE, names.RESTORE_LAYERS, names.COPY_IN_POD)
     for action, case in product(actions, names.MEMORY_FACTORS):
         own = _median(rows, action, names.OWN, case)
+        if own is None:
+            continue  # a later run has measured it, and has a table of its own
         line = [action, case, _number(own), peak(action, names.OWN, case)]
         line += compared(own, _median(rows, action, names.BASELINE, names.CHART_MEMORY))
         line += compared(own, _median(rows, action, names.RCLONE_SAME_MEMORY, case))
