@@ -329,7 +329,7 @@ class Kinship:
     ) -> Kinship:
         """Return what a backup with these properties tells. It does not record the source of a clone."""
         pvc = source_pvc(tags, volume_metadata)
-        owner = (*creator_from_tags(tags), tags.get(IMPORTER_TAG, ""))
+        owner: tuple[str, ...] = (*creator_from_tags(tags), tags.get(IMPORTER_TAG, ""))
         if pvc is not None and not any(owner):
             owner = (pvc[0],)  # a backup that does not name its creator belongs to the namespace of its PVC
         return cls(

@@ -341,11 +341,12 @@ def _wide(rows: Rows) -> Blanks:
     actions = (names.FULL, names.RESTORE, names.RESTORE_LAYERS, names.COPY_IN_POD)
     for action, case in product(actions, names.MEMORY_FACTORS):
         own = _median(rows, action, names.OWN, case)
-        if own is None:
-            continue  # a later run has measured it, and has a table of its own
+        peer = _median(rows, action, names.RCLONE_SAME_MEMORY, case)
+        if own is None and peer is None:
+            continue  # another run has measured it, and has a table of its own
         line = [action, case, _number(own), peak(action, names.OWN, case)]
         line += compared(own, _median(rows, action, names.BASELINE, names.CHART_MEMORY))
-        line += compared(own, _median(rows, action, names.RCLONE_SAME_MEMORY, case))
+        line += compared(own, peer)
         limited.append([*line, peak(action, names.RCLONE_SAME_MEMORY, case)])
     nearby = []
     for action in (names.FULL, names.RESTORE):

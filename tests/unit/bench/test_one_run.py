@@ -38,7 +38,8 @@ def with_kept(part, case):
 def test_every_ratio_is_unchanged_or_missing_when_runs_differ_in_speed(key):
     before, _ = figures(RESULTS)
     after, missing = figures({name: with_a_run_for_each(attrgetter(key), each) for name, each in RESULTS.items()})
-    ratios = [name for name in before if ("_vs_" in name or "_times_" in name) and after[name] is not None]
+    known = [name for name in before if before[name] is not None and after[name] is not None]
+    ratios = [name for name in known if "_vs_" in name or "_times_" in name]
     assert {name: after[name] for name in ratios} == pytest.approx({name: before[name] for name in ratios}, rel=0.1)
     assert ratios and MIXED_RUNS in missing.values()
 
