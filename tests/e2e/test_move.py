@@ -258,9 +258,12 @@ def fail_over_again(sites):
     for rollback in sorted({*re.findall(r"`(cinderbank rollback [^`]+)`", refusal)}):
         sites.follow(f"{rollback} --delta --yes")
     assert MAY_SYNC in sites.follow(runbook.RESTORE_CLUSTER)
+    earlier = b.uids("vbk")
     sites.follow("cinderbank resume --all-namespaces")
+    b.expect_backups(earlier, LIVE, hooks=False)  # the runs that the rollbacks have asked for
     for team in TEAMS:
         sites.follow(START_TARGET, team, to="b")
     sites.assert_data(b, LIVE)
-    protect(b, LIVE)
+    b.back_up(*LIVE)
+    b.expect_verdicts({PROTECTED: LIVE}, protected="True")
     b.expect_no_problem()

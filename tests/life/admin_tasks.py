@@ -85,7 +85,7 @@ def a_renamed_namespace_is_recovered_under_its_new_name(site):
     site.sync({("store", "data"): "new prices"})
 
 
-def the_copies_of_deleted_backups_stay_only_until_the_namespace_is_selected_again(site):
+def the_copies_of_deleted_backups_stay_until_a_week_after_the_namespace_is_selected_again(site):
     site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None)
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
     site.run(10 * MINUTE)
@@ -108,4 +108,6 @@ def the_copies_of_deleted_backups_stay_only_until_the_namespace_is_selected_agai
 
     site.edit(PARENT, "", namespaceSelector={"matchExpressions": []})
     site.run(10 * MINUTE)
+    assert good < _stored(site, "offsite", "shop")
+    _pass_days(site, 8)
     assert not good & _stored(site, "offsite", "shop")

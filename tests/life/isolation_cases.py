@@ -55,6 +55,8 @@ _REQUIRED_PARTS = {
     "server": {"id": "a", "name": "a", "setID": "a", "volumes": [{"volumeID": "a"}]},
     "flavor": {"name": "a"},
     "ports": [{"network": "a"}],
+    "serverGroups": [{"name": "a"}],
+    "run": {"selection": "a", "id": "a", "serverCount": 1},
     "security": {"enabled": True},
     "allowedAddressPairs": [{"ipAddress": "192.0.2.1"}],
     "set": {"name": "a", "size": 1},
