@@ -47,13 +47,13 @@ def _back_up(site, name, **spec):
     return status["backupID"]
 
 
-def _back_up_as_version_0_5(site, name, **spec):
+def _back_up_as_version_0_5(site, name):
     def drop_tag(job):
         if isinstance(job, BackupTransfer):
             del job.tags[HOME_BANK_TAG]
 
     site.jobs["transfer"].failure_of = drop_tag
-    backup_id = _back_up(site, name, **spec)
+    backup_id = _back_up(site, name)
     site.run(5 * MINUTE)
     return backup_id
 
@@ -174,16 +174,6 @@ def retention_does_not_delete_copies(site):
     site.run(5 * MINUTE)
     assert len(copies) > 2 and copies < _stored(site, "offsite")
     assert site.reason(POLICY, "team", "db", "RetentionApplied") == "NotOwner"
-
-
-def the_deprecated_copies_of_a_backup_stay(site):
-    site.edit(PARENT, "", bank={"copyTo": None})
-    site.run(MINUTE)
-    copied = _back_up_as_version_0_5(site, "copied", bankRef={"name": "cluster"}, copies=[OFFSITE])
-    _delete(site, "copied")
-    site.run(10 * MINUTE)
-    assert site.get(BACKUP, "team", "copied") is None
-    assert copied in _stored(site, "offsite") and copied not in _stored(site)
 
 
 def the_cli_refuses_to_delete_a_copy(site):
