@@ -285,7 +285,9 @@ def has_waited_enough(objects: Iterable[Raw], arguments: FollowOptions, began: f
     server has been silent for too long. Both times are monotonic."""
     if arguments.timeout:
         return time.monotonic() - began > arguments.timeout
-    limit = IDLE_TIMEOUT_SECONDS if any(raw.get("status") for raw in objects) else FIRST_STATUS_TIMEOUT_SECONDS
+    # The API server gives each object a default status, which says nothing about the operator.
+    is_seen = any(raw.get("status", {}).get("observedGeneration", 0) > 0 for raw in objects)
+    limit = IDLE_TIMEOUT_SECONDS if is_seen else FIRST_STATUS_TIMEOUT_SECONDS
     if time.monotonic() - changed_at <= limit:
         return False
     doctor = suggest(arguments, "doctor")

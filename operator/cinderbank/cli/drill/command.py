@@ -134,9 +134,7 @@ def _run(cluster: Cluster, runner: DrillRunner, arguments: DrillOptions) -> None
                 running = runner.running
                 changed_at = time.monotonic()
                 _show_progress(progress, runner.attempts)
-            # The API server gives each object a first status, which says nothing about the operator.
-            seen = [raw for raw in running if VolumeRestore(raw).status.observed_generation]
-            if runner.is_done or has_waited_enough(seen, arguments, began, changed_at):
+            if runner.is_done or has_waited_enough(running, arguments, began, changed_at):
                 return
             cluster.pause()
     except (KeyboardInterrupt, CinderbankError):
