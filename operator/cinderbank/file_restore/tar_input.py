@@ -22,7 +22,7 @@ from cinderbank.file_restore.archive import (
 )
 
 MAX_HEADER_BYTES = 16 << 20
-"""`tarfile` keeps the long names and the extended attributes of a member in memory, whatever size they claim."""
+"""`tarfile` keeps the long names and the extended attributes of a member in memory, whatever size they state."""
 _TYPES = (
     tarfile.REGTYPE,
     tarfile.DIRTYPE,

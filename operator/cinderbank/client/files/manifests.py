@@ -105,8 +105,8 @@ class Manifests:
         # Only the container's mount is read-only: the node must be able to replay the journal.
         mount = {"name": FILES_VOLUME, "mountPath": MOUNT_PATH, "readOnly": True}
         spec = self._pod_spec({"command": ["sleep", "infinity"], "volumeMounts": [mount]})
-        claim = {"metadata": {"labels": self._labels()}, "spec": self._pvc_spec()}
-        spec["volumes"] = [{"name": FILES_VOLUME, "ephemeral": {"volumeClaimTemplate": claim}}]
+        pvc = {"metadata": {"labels": self._labels()}, "spec": self._pvc_spec()}
+        spec["volumes"] = [{"name": FILES_VOLUME, "ephemeral": {"volumeClaimTemplate": pvc}}]
         return {"metadata": {"labels": self._labels(), "annotations": _NO_EVICTION}, "spec": spec}
 
     def _pod_spec(self, container: Raw) -> Raw:

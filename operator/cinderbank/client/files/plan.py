@@ -110,7 +110,7 @@ def _require_mountable(backup: Backup, check: RestoreCheck) -> None:
         )
     for each in check.warnings:
         if each.reason == "QuotaTooSmall":
-            raise Forbidden(f"there is no room for the temporary volume: {each.message}", reason=each.reason)
+            raise Forbidden(f"the quota is too small for the temporary volume: {each.message}", reason=each.reason)
 
 
 def _job_image(bank: Raw) -> str:
@@ -127,8 +127,8 @@ def _backed_up_pvc(cluster: Cluster, request: UserRestoreRequest, bank_name: str
     if request.pvc:
         return request.pvc[0].rpartition("/")[2]
     listed = (each for each in list_in_cluster(cluster, bank_name) if each.backup_id == backup.backup_id)
-    claim = next(listed, backup).claim
-    return claim[1] if claim else ""
+    pvc = next(listed, backup).claim
+    return pvc[1] if pvc else ""
 
 
 def _refusal_of(cluster: Cluster, path: str, body: Raw) -> str:
@@ -144,6 +144,6 @@ def _require_admitted(cluster: Cluster, path: str, body: Raw) -> None:
     if refusal := _refusal_of(cluster, path, body):
         raise Forbidden(
             f"Kubernetes refuses the temporary {body['kind']} in namespace {cluster.namespace}: {refusal.rstrip('.')}."
-            " Make room in the quota or satisfy the rule, or ask an administrator for the files",
+            " Raise the quota or satisfy the rule, or ask an administrator for the files",
             reason="TemporaryPodRefused",
         )
