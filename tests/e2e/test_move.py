@@ -32,7 +32,7 @@ from tests.rig.openstack import ceph
 from tests.stage import image, runbook
 from tests.stage.ceph import cluster_entry
 from tests.stage.cluster_bank import CREATE, administrator, limited_to
-from tests.stage.namespace import secret
+from tests.stage.namespace import condition, secret
 from tests.stage.person import Person
 from tests.stage.site import OPERATOR_NAMESPACE
 from tests.stage.teams import LIMIT_SECONDS, NEVER, PROTECTED, Teams, claim_of
@@ -266,4 +266,8 @@ def fail_over_again(sites):
     sites.assert_data(b, LIVE)
     b.back_up(*LIVE)
     b.expect_verdicts({PROTECTED: LIVE}, protected="True")
+    # The run after the rollback had no Pod for its hooks. The policy reports the next one a moment after its backups.
+    b.home_of("hooked").wait(
+        "vbp", "db", lambda it: condition(it, "Consistent")["status"] == "True", seconds=LIMIT_SECONDS
+    )
     b.expect_no_problem()
