@@ -122,9 +122,9 @@ def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FileBrows
         yield FileBrowser(machine, Downloads())
 
 
-def test_without_guestfish_it_says_what_to_install(files: FileBrowser) -> None:
+def test_without_access_to_the_bank_it_does_not_ask_for_guestfish(files: FileBrowser) -> None:
     visit = files.open_files(SOURCE)
-    with pytest.raises(InvalidSpec, match="apt-get install guestfish"):
+    with pytest.raises(InvalidSpec, match="cannot use the kubeconfig"):
         while files.list_files(visit) == {"waiting": "Starting"}:
             pass
 
@@ -134,7 +134,7 @@ def test_an_earlier_visit_can_neither_read_nor_close(files: FileBrowser) -> None
     with pytest.raises(SourceGone, match="others were opened"):
         files.list_files(earlier)
     files.close_files(earlier)
-    with pytest.raises(InvalidSpec, match="guestfish"):
+    with pytest.raises(InvalidSpec, match="kubeconfig"):
         while "waiting" in files.list_files(later):
             pass
 
