@@ -7,10 +7,12 @@ import json
 from functools import partial
 
 from cinderbank.client.advice import is_reserved
+from cinderbank.client.files import manifests
 from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
+from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.ui.lists import build_lists
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster import Killed, copied
@@ -551,6 +553,19 @@ def a_volume_that_is_only_reserved_moves_too(sites):
 
     for case in (left_out, killed_after_the_creation, moved):
         in_fork(case)
+
+
+def the_temporary_volume_of_the_files_command_neither_moves_nor_stops_a_move(sites):
+    b = sites.b
+    job = files_job_name(1)
+    pvc = manifests.pvc_name(manifests.example_pod_name(job))
+    backup = next(each for each in b.all("VolumeBackup") if each["metadata"]["namespace"] == "shop")
+    spec = {"source": {"backupRef": {"name": backup["metadata"]["name"]}}, **manifests.restore_fields(pvc)}
+    b.create("VolumeRestore", "shop", job, spec, labels={manifests.JOB_LABEL: job})
+    sites.run()
+    assert is_reserved(b.get("VolumeRestore", "shop", job))
+    assert job not in sites.runs(SHOP, "Moved 2 PVCs").text
+    _has_moved(sites, "shop")
 
 
 def a_pvc_that_was_just_deleted_at_the_source_is_named(sites):
