@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.client.cluster import CLUSTER_CREDENTIALS
 from cinderbank.client.protection import NOT_CINDER, NOT_CONFIRMED, PROTECTED, PVC_LOST, UNBOUND, PvcVerdict
+from cinderbank.client.volumes.backups import BackupRow
 from cinderbank.client.volumes.health import Health
 from cinderbank.client.volumes.summaries import PolicyCoverage, VolumeSummary, merge_summaries, protecting
 
@@ -77,13 +78,19 @@ class Verdict:
         return self.reason in ("Excluded", NOT_SELECTED, NOT_CINDER, UNBOUND)
 
 
-def judge_report(report: PvcVerdict, health: Health, now: float) -> Verdict:
-    """Return the verdict on a PVC that a ClusterBackupBank reports on."""
+def judge_report(report: PvcVerdict, health: Health, now: float, backups: Sequence[BackupRow] = ()) -> Verdict:
+    """Return the verdict on a PVC that a ClusterBackupBank reports on. `backups` are those of its volume, if known."""
     reason = report.state(datetime.fromtimestamp(now, UTC))
     if reason not in (PROTECTED, NOT_CONFIRMED):
         return Verdict.of(reason)
     credentials = f"{CLUSTER_CREDENTIALS}{report.bank.spec.cluster_bank}"
-    return _doubt(health, report.namespace, report.bank.metadata.name, credentials) or Verdict.of(reason)
+    bank = report.bank.metadata.name
+    if doubt := _doubt(health, report.namespace, bank, credentials):
+        return doubt
+    in_bank = [row for row in backups if (row["namespace"], row["bank"]) == (report.namespace, bank)]
+    if in_bank and all(row["fault"] for row in in_bank):
+        return Verdict.of("BackupsFailed")  # the operator says so too, but only at its next check
+    return Verdict.of(reason)
 
 
 def judge_summaries(summaries: Sequence[VolumeSummary], health: Health, now: float) -> Verdict:
