@@ -258,6 +258,23 @@ def the_files_of_a_deleted_pvc_come_back_in_the_zone_of_a_node(site):
     assert (nodes, _identity(site)) == (["node-1"], (65532, 65532, []))
 
 
+def the_advice_for_a_recreated_pvc_fits_the_command_and_leads_to_its_old_files(site):
+    old_volume = site.volume("team", "data").id
+    _replace_workload(site)
+    site.kube.remove(pvc_path("team", "data"))
+    site.run(MINUTE)
+    site.add_pvc("team", "data", "live")
+    site.back_up_all()
+    site.before = site.inventory()
+    ambiguous = site.runs(GET, 65).text
+    too_early = site.runs(f"{GET} --as-of 30d", 65).text
+    assert all(each in ambiguous for each in ("SelectorAmbiguous", old_volume, "the place of --pvc")), ambiguous
+    assert "NoBackupFits" in too_early and "get points" in too_early, too_early
+    for word in ("VolumeRestore", "spec.", "standby", "bank list"):
+        assert word not in ambiguous + too_early, (ambiguous, too_early)
+    assert site.fetch(old_volume) == "today"
+
+
 def what_cannot_work_is_refused_before_anything_is_created(site):
     assert mentions(site.runs("files list --pvc raw", 65).text, "FileSystemUnknown", "Block")
     assert "NoBackupFits" in site.runs("files list --pvc none", 65).text

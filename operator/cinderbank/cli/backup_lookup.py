@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.streams import cleanup_on_termination
 from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
 from cinderbank.client.catalog.from_bank import history_in_bank
+from cinderbank.client.catalog.search_messages import in_command_terms
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, VolumeId
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
@@ -35,18 +35,6 @@ LOOKUP_OPTIONS = (
     *CLUSTER,
 )
 PVC_PREFIXES, OBJECT_PREFIXES = ("claim/", "pvc/"), ("backup/", "point/")
-_MESSAGE_REWRITES = (
-    (r"^spec\.source\.bank\.selector", "the search"),
-    (r" spec\.source\.bank\.selector", ""),
-    (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
-    (r" \(backupID or asOf in a VolumeRestore\)", ""),
-    (r"\basOf\b", "--as-of"),
-    (r"(?<=volumeID or )site\b|(?<=Select one with )site\b", "--site"),
-    (r"\bAdd volumeID\b", "Specify volumeID"),
-    (r"\bvolumeID\b", "the volume's ID"),
-    (r"\bbackupID\b", "its ID"),
-)
-"""Translates the VolumeRestore fields in the messages of a backup search into CLI terms."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -116,9 +104,7 @@ def _select_newest(
                 say(f"No backup of a volume {given} matches, so the PVC {given} is used.")
                 found = by_pvc
     if not isinstance(found, SelectedBackup):
-        message = found.message
-        for pattern, replacement in _MESSAGE_REWRITES:
-            message = re.sub(pattern, replacement, message)
+        message = in_command_terms(found.message)
         raise SourceGone(f"{given}: {message}. `cinderbank bank list` lists the backups", reason=found.reason)
     return found
 

@@ -12,6 +12,7 @@ from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.from_cluster import list_in_cluster
 from cinderbank.client.catalog.operator_source import OperatorSource
+from cinderbank.client.catalog.search_messages import in_command_terms
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.dry_runs import RestoreCheck, check_with_operator
 from cinderbank.client.files.manifests import Manifests, example_pod_name, pvc_name, restore_fields
@@ -32,6 +33,13 @@ from cinderbank.runs.state import required
 ROOT = User(0, 0)
 UNKNOWN_USER = User(65532, 65532)
 """For a workload that is gone, or is root where that is forbidden. It reads what the groups and everybody may read."""
+_NARROW_THE_SEARCH = "A volume ID or backup ID takes the place of --pvc; `cinderbank get points` lists the backups."
+_SEARCH_ACTIONS = {
+    "NoBackupFits": "`cinderbank get points` lists the backups, and -n selects the namespace.",
+    "SelectorAmbiguous": _NARROW_THE_SEARCH,
+    "SelectorTooWide": _NARROW_THE_SEARCH,
+}
+"""The usual advice is about a VolumeRestore, which the user of this command never sees."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,8 +97,14 @@ def _plan_restore(cluster: Cluster, bank: Raw, request: UserRestoreRequest, pvc:
     source = OperatorSource(cluster=cluster, read_bank=lambda: bank, check=check, wanted=wanted, syncs_catalog=False)
     [restore] = check_restores(check, choose(source, Selection(request, specs)).restores)
     if restore.problem:
-        raise error_of(restore.problem)
+        raise error_of(_without_restore_terms(restore.problem))
     return restore
+
+
+def _without_restore_terms(problem: ObjectProblem) -> ObjectProblem:
+    if action := _SEARCH_ACTIONS.get(problem.reason):
+        return replace(problem, message=in_command_terms(problem.message), action=action)
+    return problem
 
 
 def error_of(problem: ObjectProblem) -> CinderbankError:
