@@ -113,15 +113,16 @@ nav:
     - Maintenance, copies and Object Lock: reference/banks.md
     - Checks and drills: reference/verification.md
     - S3 stores: reference/s3-stores.md
-    - Bank format: bank-format.md
   - Performance:
     - Benchmarks: benchmarks.md
     - Sizing calculation: reference/sizing.md
-- For developers: development.md
+- For developers:
+  - Documents in the repository: development.md
+  - Bank format: adr/bank-format.md
 
 # These files are only for developers, who read them in the repository.
 exclude_docs: |
-  /adr/
+  /adr/0*.md
   /concurrency.md
   /internals.md
   /security-checks.md

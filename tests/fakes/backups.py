@@ -50,7 +50,7 @@ def reuse_chunk(writer: BackupWriter, known: StoredChunk, allocation: int) -> bo
 
 
 def content_hash_of(content: bytes, chunk_bytes: int = CHUNK) -> str:
-    """An independent implementation of docs/bank-format.md, for unencrypted backups."""
+    """An independent implementation of docs/adr/bank-format.md, for unencrypted backups."""
     digests = []
     for first in range(0, len(content), chunk_bytes):
         chunk = content[first : first + chunk_bytes]
@@ -104,7 +104,7 @@ def write_chunks(
     site: str = SITE,
     about: dict[str, Any] | None = None,
 ) -> None:
-    """Run the steps W3 and W4 of docs/bank-format.md. `about` replaces what the manifest says of the backup."""
+    """Run the steps W3 and W4 of docs/adr/bank-format.md. `about` replaces what the manifest says of the backup."""
     about = {"volume_id": VOLUME, **(about or {})}
     geometry = Geometry(len(content), CHUNK, part_entries)
     writer = BackupWriter(store, SessionRef(site, backup_id), about["volume_id"], attempt, geometry, keys)
@@ -131,7 +131,7 @@ def back_up(
     site: str = SITE,
     **options: Any,
 ) -> StoredBank:
-    """Run the steps W1 to W7 of docs/bank-format.md. `options` are passed to StoredBank."""
+    """Run the steps W1 to W7 of docs/adr/bank-format.md. `options` are passed to StoredBank."""
     bank = bank_on(store, site, **options)
     bank.open_session(site, backup_id, VOLUME)
     write_chunks(

@@ -46,7 +46,7 @@ class Volume:
         self.content = self.content[:offset] + data + self.content[offset + len(data) :]
 
     def transfer(self, number: int, attempt: int = 1, image: str | None = None) -> TransferProgress:
-        """Run one attempt as the operator and its job do: the steps W1 to W4 of docs/bank-format.md."""
+        """Run one attempt as the operator and its job do: the steps W1 to W4 of docs/adr/bank-format.md."""
         bank, backup_id = self.bank(), BACKUPS[number]
         if state.read_intent(self.store, SITE, backup_id) is None:
             bank.open_session(SITE, backup_id, VOLUME)
@@ -70,7 +70,7 @@ class Volume:
         return meter.now()
 
     def back_up(self, number: int, attempt: int = 1) -> TransferProgress:
-        """Run a whole backup: the steps W1 to W7 of docs/bank-format.md."""
+        """Run a whole backup: the steps W1 to W7 of docs/adr/bank-format.md."""
         progress = self.transfer(number, attempt)
         self.bank().seal(SITE, BACKUPS[number], VOLUME)
         self.contents[number] = self.content

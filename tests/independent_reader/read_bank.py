@@ -1,4 +1,4 @@
-"""Restores a backup from a directory of objects, with code that was written from docs/bank-format.md alone.
+"""Restores a backup from a directory of objects, with code that was written from docs/adr/bank-format.md alone.
 
 It imports nothing of cinderbank, which proves that the document is complete. It checks everything, reports what is
 wrong, and never writes zeros in place of a missing chunk.

@@ -1,4 +1,4 @@
-"""Deletes backups (steps D1 to D3 of docs/bank-format.md) and unfinished sessions in the model."""
+"""Deletes backups (steps D1 to D3 of docs/adr/bank-format.md) and unfinished sessions in the model."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True)
 class Protocol:
-    """Every rule on is the protocol of docs/bank-format.md and of cinderbank.bank."""
+    """Every rule on is the protocol of docs/adr/bank-format.md and of cinderbank.bank."""
 
     # Writers and readers.
     base_must_have_no_tomb: bool = True

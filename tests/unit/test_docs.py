@@ -24,7 +24,7 @@ NOT_RENDERED = re.compile(r"<p>(?:(?!</p>).)*?\n((?:- |1\. |\| ?---|```)[^\n]*)"
 DOCS = ROOT / "docs"
 CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text())
 PAGES = {str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")}
-DECISIONS = {page for page in PAGES if page.startswith("adr/")}
+DECISIONS = {page for page in PAGES if page.startswith("adr/0")}
 MANUAL = PAGES - DECISIONS - {"internals.md", "concurrency.md", "security-checks.md", "testing.md"}
 
 

@@ -565,7 +565,7 @@ class StoredBank:
         """Protect a backup from deletion while it is read. Raises SourceGone (BackupNotFound) if it was deleted. On a
         full or ReadOnly store no pin is written, and the backup can still be read."""
         self.pin_before_opening(site, backup_id, reader)
-        # A deletion sees only pins that were written before its tombstone (rule W2 in docs/bank-format.md).
+        # A deletion sees only pins that were written before its tombstone (rule W2 in docs/adr/bank-format.md).
         if not self.read_only and self._find_at_site(site, backup_id) is None:
             self.unpin(reader)
             raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")

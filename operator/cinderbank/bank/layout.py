@@ -1,6 +1,6 @@
 """Builds and parses the key of every object in a bank; no other module does.
 
-Keys are ASCII and relative to the bank's own prefix; docs/bank-format.md has the table. An id is checked before it
+Keys are ASCII and relative to the bank's own prefix; docs/adr/bank-format.md has the table. An id is checked before it
 becomes a part of a key, and again when it comes from a listing. A key that does not match is foreign and is never used.
 """
 

@@ -134,7 +134,7 @@ class Bank(Protocol):
         incremental: bool = True,
         find_kinship: Callable[[], Kinship] | None = None,
     ) -> None:
-        """Write the session's intent, which must precede any chunk (rule W1 in docs/bank-format.md). With
+        """Write the session's intent, which must precede any chunk (rule W1 in docs/adr/bank-format.md). With
         `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused. If
         there is none and the bank has families, call `find_kinship` and pin the backup of a related volume. An existing
         intent is not changed. Idempotent until the session ends."""

@@ -1,6 +1,6 @@
 """Copies a backup into another bank and encrypts it with the keys of that bank.
 
-The original is pinned, and the copy is written and resumed like any backup (rules W1 to W7 in docs/bank-format.md),
+The original is pinned, and the copy is written and resumed like any backup (rules W1 to W7 in docs/adr/bank-format.md),
 with the same memory (`pipeline`). Its base is an earlier backup of the volume in the target. It keeps the chunk size,
 so its content hash is the same if neither bank is encrypted. `copy_reads` decides which chunks it downloads.
 """

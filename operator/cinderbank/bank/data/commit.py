@@ -1,4 +1,4 @@
-"""Starts and commits the session that writes a backup (rules W1 to W7 in docs/bank-format.md).
+"""Starts and commits the session that writes a backup (rules W1 to W7 in docs/adr/bank-format.md).
 
 To end a session, its tombstone is written before its intent is deleted. So a missing intent may be created, unless
 there is a tombstone. A writer first pins its base and then checks it (`open_base`); a deletion first writes the

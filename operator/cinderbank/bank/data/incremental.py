@@ -82,7 +82,7 @@ def open_base(
     store: ObjectStore, ref: BaseRef, volume_id: VolumeId, geometry: Geometry, keys: BackupKeys | None = None
 ) -> BaseBackup | None:
     """Open the base of an incremental backup. The caller must have pinned it first, so that garbage collection cannot
-    delete its chunks while we check them (rule W2 in docs/bank-format.md).
+    delete its chunks while we check them (rule W2 in docs/adr/bank-format.md).
 
     Return None if it is deleted, damaged, incompatible or of another family, or a damage report is unreadable. The
     tombstone is read last, so if a deletion writes a tombstone and then finds no commit record, no session reuses

@@ -1,6 +1,6 @@
-"""Stores and reads stamps (docs/bank-format.md), by which a backup finds unchanged chunks without reading them. A stamp
-hashes what the source reports about a chunk, such as a storage system or the original of a copy, and changes whenever
-the chunk does. No restore needs it."""
+"""Stores and reads stamps (docs/adr/bank-format.md), by which a backup finds unchanged chunks without reading them. A
+stamp hashes what the source reports about a chunk, such as a storage system or the original of a copy, and changes
+whenever the chunk does. No restore needs it."""
 
 from __future__ import annotations
 

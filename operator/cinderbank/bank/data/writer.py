@@ -1,4 +1,4 @@
-"""Writes the chunks, the index and the manifest of one backup (rules W3 and W4 in docs/bank-format.md).
+"""Writes the chunks, the index and the manifest of one backup (rules W3 and W4 in docs/adr/bank-format.md).
 
 Each attempt keeps a journal of the chunks that it has stored, so that a later one can resume; an unusable journal only
 costs time. The key of a journal object contains its lowest chunk number. So no object is written twice, and all can be

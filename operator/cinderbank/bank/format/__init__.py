@@ -1,1 +1,1 @@
-"""Encodes, compresses and encrypts the objects that docs/bank-format.md describes."""
+"""Encodes, compresses and encrypts the objects that docs/adr/bank-format.md describes."""

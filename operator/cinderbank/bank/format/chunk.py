@@ -1,6 +1,6 @@
 """Encodes and decodes the binary objects of a bank: compression, encryption and a header of 40 bytes.
 
-docs/bank-format.md lists the fields of the header. An encrypted payload is bound to the header, the bank and the
+docs/adr/bank-format.md lists the fields of the header. An encrypted payload is bound to the header, the bank and the
 object's own key: an object that was moved to another key, backup, site or bank does not decrypt.
 
 Decoding trusts no input: the length that the caller expects limits every allocation, and a zstd frame that declares

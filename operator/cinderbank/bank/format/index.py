@@ -1,6 +1,6 @@
 """The index of a backup: how the volume is cut into chunks, and the hash and location of each chunk.
 
-It is stored in parts, so that memory does not grow with the volume. docs/bank-format.md defines its fields and the
+It is stored in parts, so that memory does not grow with the volume. docs/adr/bank-format.md defines its fields and the
 content hash, which is computed from the index alone and so does not depend on the transport.
 """
 

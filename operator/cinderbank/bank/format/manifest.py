@@ -1,7 +1,7 @@
 """The manifest of a backup: describes the volume, and lists the parts of the index with their hashes.
 
 Only an encrypted manifest may contain the key of an encrypted volume. Its encryption is bound to the bank and to its
-own object key (bank.format.crypto), so the volume's key cannot be moved to another backup. See docs/bank-format.md.
+own object key (bank.format.crypto), so the volume's key cannot be moved to another backup. See docs/adr/bank-format.md.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A patch has some blocks of one chunk. It also names the objects that it is applied to, and the hash of the result, so a
 chunk can be recovered without index and manifest. A pack ends with a hash, so it can be checked alone.
-docs/bank-format.md lists the fields. Decoding trusts no input.
+docs/adr/bank-format.md lists the fields. Decoding trusts no input.
 """
 
 from __future__ import annotations

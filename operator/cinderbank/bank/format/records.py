@@ -1,8 +1,9 @@
 """Reads and writes the JSON objects of a bank, such as intent, commit record, tombstone and deletion record.
 
-docs/bank-format.md has their fields and limits. An invalid object raises DataCorrupt with its key and the field. Each
-ends with a checksum (`sum`), so that a changed byte is found without any other object. Commit records and tombstones
-contain nothing random and no time of their own, so that a retry can recognise the bytes of its first attempt.
+docs/adr/bank-format.md has their fields and limits. An invalid object raises DataCorrupt with its key and the field.
+Each ends with a checksum (`sum`), so that a changed byte is found without any other object. Commit records and
+tombstones contain nothing random and no time of their own, so that a retry can recognise the bytes of its first
+attempt.
 """
 
 from __future__ import annotations

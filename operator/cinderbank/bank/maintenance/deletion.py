@@ -1,4 +1,4 @@
-"""Deletes backups, and sessions that never became one (rules D1 to D4 in docs/bank-format.md).
+"""Deletes backups, and sessions that never became one (rules D1 to D4 in docs/adr/bank-format.md).
 
     PUT the tombstone              from now on it is not a backup, and not a base of a new one
     DELETE commit record, intent   so that it is not a backup even when the tombstone is lost

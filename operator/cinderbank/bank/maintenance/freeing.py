@@ -1,4 +1,4 @@
-"""Frees the space of backups right after their deletion, if that is little work (rule D4 in docs/bank-format.md).
+"""Frees the space of backups right after their deletion, if that is little work (rule D4 in docs/adr/bank-format.md).
 
 A deletion may run in the operator's own process, so the limits below bound what it reads. They grow with the number of
 backups that are deleted together. Garbage collection frees whatever is left.

@@ -1,6 +1,6 @@
 """Collects garbage: deletes what no backup needs any more, while backups, restores and deletions run.
 
-`bank.maintenance.references` decides what may be deleted, by the rules in docs/bank-format.md. No object is deleted
+`bank.maintenance.references` decides what may be deleted, by the rules in docs/adr/bank-format.md. No object is deleted
 because another one is missing, so collectors need no lock, and may be killed or suspended between any two requests
 (docs/adr/0015, docs/concurrency.md, tests/model). Each step ends before the next; within one, work runs in parallel.
 """

@@ -1,7 +1,7 @@
 """Decides which chunks of a family may be deleted. Garbage collection, deletion and repair all use it.
 
 A chunk is deleted only when existing objects prove that no backup needs it: see "Garbage collection" in
-docs/bank-format.md. When a backup is missing or unreadable, all chunks of its family that it might need are kept.
+docs/adr/bank-format.md. When a backup is missing or unreadable, all chunks of its family that it might need are kept.
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its position in the volume) in every
 backup that uses it; packs and block hashes count as chunks. So all backups of a family are processed together, one

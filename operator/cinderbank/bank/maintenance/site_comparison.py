@@ -1,4 +1,4 @@
-"""Compares a sweep with all manifests of its site, so that a lost link loses no backup (rule F5 in docs/bank-format.md).
+"""Compares a sweep with all manifests of its site, so that a lost link loses no backup (F5 in docs/adr/bank-format.md).
 
 Links say which backups may need the chunks of a deleted one. If a link is lost, a backup of another volume needs them
 unannounced, and only its own manifest shows that. So no chunk of a deleted backup is freed before all backups of the

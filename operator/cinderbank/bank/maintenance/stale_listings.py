@@ -1,4 +1,4 @@
-"""Decides which chunks may be deleted in a store whose listings can be stale (rules S1 to S7 in docs/bank-format.md).
+"""Decides which chunks may be deleted where listings can be stale (rules S1 to S7 in docs/adr/bank-format.md).
 
 There, a deletion record may omit a backup, and so may every listing of a garbage collection. But an unlisted backup
 reuses only chunks that its base names, and it began before that base was deleted. So a deleted backup is kept whole

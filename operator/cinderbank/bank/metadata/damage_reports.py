@@ -4,7 +4,7 @@ The damage is the union of all reports, so their order, the clocks of the sites 
 Memory holds one report, and the requested part of the damage.
 
 A drill's report names no chunks: the bank may have every byte, and the cloud may have changed them. So only a full
-check removes it, and it counts at other sites only if its site also wrote the backup (docs/bank-format.md).
+check removes it, and it counts at other sites only if its site also wrote the backup (docs/adr/bank-format.md).
 """
 
 from __future__ import annotations

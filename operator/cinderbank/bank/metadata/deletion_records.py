@@ -1,4 +1,4 @@
-"""Reads and writes deletion records (rules D2 and D3 in docs/bank-format.md).
+"""Reads and writes deletion records (rules D2 and D3 in docs/adr/bank-format.md).
 
 A missing backup may be lost, or not copied yet, and still need shared chunks. So a deletion records the family's
 remaining backups (`live`) and the deleted ones (`over`). Garbage collection deletes chunks of `over` only if it finds

@@ -1,6 +1,6 @@
 """Lists the objects of a bank for garbage collection and deletions.
 
-Each listing must end before the next starts, in the order of docs/bank-format.md ("Garbage collection"), because a
+Each listing must end before the next starts, in the order of docs/adr/bank-format.md ("Garbage collection"), because a
 concurrent writer deletes its intent only after writing its manifest.
 """
 

@@ -1,9 +1,9 @@
 """Manages the encryption keys of a bank: data keys, and the key-encryption keys (KEKs) that unwrap them.
 
-Adding or removing a KEK (docs/bank-format.md) never rewrites chunks. So a removed KEK with an earlier copy of `keys/`
-still decrypts older backups. Later ones get a new data key, and are safe even if objects are deleted and replayed: a
-new KEK never encrypts with old data keys, and the BackupBank's status.encryption records the newest data key and the
-removed KEKs. Operators without that record rely on the markers in the bucket, which can be deleted.
+Adding or removing a KEK (docs/adr/bank-format.md) never rewrites chunks. So a removed KEK with an earlier copy of
+`keys/` still decrypts older backups. Later ones get a new data key, and are safe even if objects are deleted and
+replayed: a new KEK never encrypts with old data keys, and the BackupBank's status.encryption records the newest data
+key and the removed KEKs. Operators without that record rely on the markers in the bucket, which can be deleted.
 """
 
 from __future__ import annotations

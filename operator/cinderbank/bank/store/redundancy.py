@@ -1,4 +1,4 @@
-"""Keeps a second copy of small objects (listed in docs/bank-format.md), so that losing one costs no backup."""
+"""Keeps a second copy of small objects (listed in docs/adr/bank-format.md), so that losing one costs no backup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests the hashes of blocks against their description in docs/bank-format.md."""
+"""Tests the hashes of blocks against their description in docs/adr/bank-format.md."""
 
 from __future__ import annotations
 
