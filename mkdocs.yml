@@ -82,7 +82,6 @@ nav:
     - Condition reasons: reference/reasons.md
     - Metrics: reference/metrics.md
     - List of volumes: reference/volumes.md
-    - Web UI: reference/web-ui.md
     - Python API: reference/python.md
   - Installation:
     - Installation options: reference/installation.md
@@ -91,21 +90,15 @@ nav:
     - Threat model: reference/security.md
     - Cloud requirements: clouds.md
     - Quota: quota.md
-    - GitOps: reference/gitops.md
     - Upgrade notes: reference/compatibility.md
   - Backups and restores:
     - Policies, retention and ownership: reference/policies.md
-    - Sets, servers and hooks: reference/hooks.md
     - Ports of a restored server: reference/server-ports.md
     - Restore of a whole project: reference/project-restore.md
-    - Restores and the catalog: reference/restore.md
     - PVCs: reference/pvcs.md
-    - Rollback: reference/rollback.md
-    - Delta restore: reference/delta.md
     - Disaster recovery: reference/recovery.md
     - Move and failback: reference/move.md
-    - Runs and consistency groups: reference/runs.md
-    - Warm standby: reference/standby.md
+    - Runs, sets and consistency groups: reference/runs.md
     - Transports: reference/transports.md
     - Timeouts and queues: reference/timeouts.md
   - Banks:
@@ -113,9 +106,7 @@ nav:
     - Maintenance, copies and Object Lock: reference/banks.md
     - Checks and drills: reference/verification.md
     - S3 stores: reference/s3-stores.md
-  - Performance:
-    - Benchmarks: benchmarks.md
-    - Sizing calculation: reference/sizing.md
+  - Benchmarks: benchmarks.md
 - For developers:
   - Documents in the repository: development.md
   - Bank format: adr/bank-format.md

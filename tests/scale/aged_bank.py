@@ -2,7 +2,7 @@
 
     python -m tests.scale.aged_bank [VOLUMES NIGHTS KEPT]
 
-Prints the table of docs/reference/sizing.md, or one row of it. KEPT 0 deletes no backup.
+Prints the table of docs/sizing.md, or one row of it. KEPT 0 deletes no backup.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Distinguishes a new VolumeBackup from one that was applied again without its status, and tags backups for that.
 
-docs/reference/gitops.md#rebuilt-clusters-and-namespaces describes when it adopts a backup or fails.
+docs/gitops.md#rebuilt-clusters-and-namespaces describes when it adopts a backup or fails.
 """
 
 from __future__ import annotations

@@ -118,7 +118,7 @@ class GiveUpSnapshot(Step):
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         message = (
-            f"the old volume is cloned without a snapshot (docs/reference/delta.md#what-stays-in-ceph): {self.why}"
+            f"the old volume is cloned without a snapshot (docs/delta.md#what-stays-in-ceph): {self.why}"
         )
         context.records.event(SNAPSHOT_NOT_USED, message, warning=True)
         placement = with_warning(required(memory.placement), RunWarning(SNAPSHOT_NOT_USED, message))

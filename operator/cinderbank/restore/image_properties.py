@@ -1,7 +1,7 @@
 """Restores the properties that a volume loses because it was created from an image.
 
 Cinder makes every volume from an image bootable, and copies the image's id, name, checksum and properties into its
-volume_image_metadata. docs/reference/restore.md lists what is preserved.
+volume_image_metadata. docs/restore.md lists what is preserved.
 
 A restore with correct data does not fail because of this, and an entry that Cinder refuses does not affect the others.
 After `retry_limit` tries it continues, and a warning says what differs.

@@ -1,7 +1,7 @@
 """Computes the phase and the conditions that users see in the status of a VolumeBackup or VolumeRestore.
 
 kubectl, Argo CD and Flux read them; the operator never reads them back. Ready, Reconciling and Stalled follow kstatus,
-which evaluates Reconciling first, then Stalled. docs/reference/gitops.md lists the states.
+which evaluates Reconciling first, then Stalled. docs/gitops.md lists the states.
 
 A long delay, or a blocked deletion of the object, is Stalled too, although it is retried. A committed run whose
 clean-up keeps failing or takes long is Ready, because the backup or the restored volume can be used anyway.

@@ -15,7 +15,7 @@ from cinderbank.model import API_VERSION
 from tests.gitops import argocd, flux
 
 ROOT = Path(__file__).resolve().parents[3]
-DOC = "".join((ROOT / page).read_text() for page in ("docs/gitops.md", "docs/reference/gitops.md"))
+DOC = (ROOT / "docs/gitops.md").read_text()
 EXAMPLES = [
     each for block in re.findall(r"^```yaml\n(.*?)^```", DOC, re.M | re.S) for each in yaml.safe_load_all(block)
 ]

@@ -1,4 +1,4 @@
-"""Chooses a related volume's backup as the base of a volume's first backup (rules F1 and F2 in docs/adr/bank-format.md).
+"""Chooses a related volume's backup as the base of a volume's first backup (F1 and F2 in docs/adr/bank-format.md).
 
 Chunks are reused only if their hashes are equal, so a wrong guess costs nothing but bytes. Only committed backups count:
 no backup waits for a relative.

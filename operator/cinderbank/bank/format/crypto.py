@@ -3,8 +3,8 @@
 Keys are never used directly: each purpose has a key of its own, derived with HKDF-Expand (RFC 5869, SHA-256) from the
 key and a label. docs/adr/bank-format.md lists the labels. AES-GCM does not commit to its key (a ciphertext can be
 crafted that decrypts under two keys), so a commitment is compared before a data key is used. Each object has a key of
-its own, so the limit of 2^32 messages with random nonces under one key cannot be reached, however many sites share a data
-key.
+its own, so the limit of 2^32 messages with random nonces under one key cannot be reached, however many sites share a
+data key.
 
 A data key encrypts new data only for the KEKs that it was created for. A KEK that was added later can only read old
 backups with it, and this restriction is authenticated in the wrapped key. So somebody who knows a data key from an
