@@ -103,6 +103,7 @@ def findings(root, kept_names):
     """Yields a message for each use of a retired word, and for each entry of `kept_names` that is not needed."""
     package, unused = root / "operator/cinderbank", set(kept_names)
     pages = [*root.glob("*.md"), *root.glob("docs/*.md"), *root.glob("docs/reference/*.md")]
+    pages += root.glob("docs/adr/bank-format.md")
     found = {path: list(retired_in_prose(path.read_text())) for path in pages if path.name != GENERATED_PAGE}
     for path in package.rglob("*.py"):
         module = path.relative_to(package)

@@ -1,7 +1,7 @@
 """Measures the catalogue of a bank with very many backups: `python -m tests.scale.catalog`.
 
 It writes backups (manifest and seal) into MinIO, and runs the catalogue in this process, with the real S3 client and
-the real API server. It prints requests, seconds and memory for docs/sizing.md, and deletes everything
+the real API server. It prints requests, seconds and memory for ADR 33, and deletes everything
 that it created.
 """
 

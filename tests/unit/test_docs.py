@@ -105,7 +105,7 @@ def test_the_pages_and_sections_that_messages_and_other_files_name_exist() -> No
 
 
 def test_the_source_files_that_the_manual_names_exist() -> None:
-    pages = [*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")]
+    pages = [*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md"), DOCS / "adr/bank-format.md"]
     named = {(page.name, path) for page in pages for path in re.findall(r"`(\w+/[\w/]+\.py)`", page.read_text())}
     assert named
     tops = (ROOT, ROOT / "operator/cinderbank")

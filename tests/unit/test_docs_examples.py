@@ -25,7 +25,7 @@ from tests.stage.docs import chart_values
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted(
     str(path.relative_to(ROOT))
-    for each in ("README.md", "docs/*.md", "docs/reference/*.md")
+    for each in ("README.md", "docs/*.md", "docs/reference/*.md", "docs/adr/bank-format.md")
     for path in ROOT.glob(each)
 )
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)

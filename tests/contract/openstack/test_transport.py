@@ -1,6 +1,6 @@
 """Tests volumes that contain a disk image, on the fake and on a real Cinder with RBD and NFS.
 
-docs/reference/transports.md has the whole table. These tests cover the rows with different results.
+ADR 76 has the whole table. These tests cover the rows with different results.
 """
 
 from __future__ import annotations
