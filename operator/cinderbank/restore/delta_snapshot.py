@@ -117,9 +117,7 @@ class GiveUpSnapshot(Step):
     why: str
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        message = (
-            f"the old volume is cloned without a snapshot (docs/delta.md#what-stays-in-ceph): {self.why}"
-        )
+        message = f"the old volume is cloned without a snapshot (docs/delta.md#what-stays-in-ceph): {self.why}"
         context.records.event(SNAPSHOT_NOT_USED, message, warning=True)
         placement = with_warning(required(memory.placement), RunWarning(SNAPSHOT_NOT_USED, message))
         memory = intents.reset_tries(intents.drop(memory, TOO_SMALL_SINCE), intents.VOLUME)
