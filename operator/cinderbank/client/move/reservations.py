@@ -7,20 +7,20 @@ from cinderbank.api.run_status import PvcStatus
 from cinderbank.api.view import or_empty
 from cinderbank.api.volume_restore import PlanStatus
 from cinderbank.client.advice import is_reserved
-from cinderbank.client.files.manifests import JOB_LABEL
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.pvc.client import pvc_body
 from cinderbank.mappings import deep_merge, value_at
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.pvc.interface import NewPvc, PvcVolume
+from cinderbank.runs.pvc.temporary import is_files_pvc_name
 
 
 def is_pending(restore: PvcRestore) -> bool:
     """Return True if a restore has reserved a volume for its PVC, or is still going to."""
     if restore.view.spec.dry_run or restore.has_ended or restore.is_given_up:
         return False
-    if JOB_LABEL in restore.view.metadata.labels:
+    if is_files_pvc_name(restore.claim):
         return False  # `cinderbank files` only reads this copy of a backup, and Kubernetes deletes it
     return restore.target.mode is PvcMode.RESERVE
 

@@ -92,8 +92,8 @@ class Validating(kube_server.WatchedKube):
             found["status"] = {"observedGeneration": 1, "looks": self.looks}
         return found
 
-    def page(self, collection, limit, token):
-        found = super().page(collection, limit, token)
+    def page(self, collection, *arguments):
+        found = super().page(collection, *arguments)
         return found | {"items": [self.get(BANK)]} if collection.endswith("banks") and found["items"] else found
 
 
