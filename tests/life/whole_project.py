@@ -91,6 +91,14 @@ def a_policy_excludes_servers_and_volumes(site):
     assert site.get(POLICY, "team", "earlier")["spec"]["selector"]["exclude"] == {"volumeNames": ["web"]}
 
 
+def an_excluded_server_does_not_take_a_shared_volume_out_of_the_backups(site):
+    [dns] = [each for each in site.cloud.servers.values() if each.name == "dns"]
+    site.cloud.servers[dns.id] = replace(dns, volume_ids=site.cloud.servers[site.web].volume_ids)
+    site.run(70)
+    assert _names(_run(site, f"{PROJECT} --cron @yearly --exclude dns")) == ["scratch", "spare", "web-data", "web-root"]
+    assert _names(_run(site, "--exclude dns --exclude web")) == ["scratch", "spare"]
+
+
 def retention_keeps_whole_sets_and_single_volumes(site):
     _run(site, f"{PROJECT} --cron @yearly --keep-last 1 --set repeat.limit=0 --set suspend=true")
     whole = _run(site)

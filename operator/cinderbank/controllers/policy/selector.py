@@ -34,7 +34,7 @@ class PolicySelector:
         selector = state.spec.volumes
         unreachable = self._unreachable_servers(state)  # first, because it may renew the list of servers
         include, included = self._resolve_pattern(state, selector, is_fresh)
-        exclude, excluded = self._resolve_pattern(state, selector.exclude, is_fresh)
+        exclude, excluded = self._resolve_pattern(state, selector.exclude, is_fresh, self._wanted_by_servers(state))
         all_pvcs = PvcVolumes()
         if selector.remaining_pvcs or selector.exclude_ephemeral:
             all_pvcs = self._objects.claimed(state.key.namespace, {}, now=is_fresh)
@@ -156,18 +156,26 @@ class PolicySelector:
             return ()
         return tuple(filter(spec.servers.to(Pattern).matches, self._objects.servers(state.project)))
 
+    def _wanted_by_servers(self, state: ValidPolicy) -> frozenset[VolumeId]:
+        """Return the volumes of the servers that are selected and not excluded. Their sets need a multi-attach volume
+        even if an excluded server has it too."""
+        selector = state.spec.volumes
+        unwanted = {each.id for each in self._select_servers(state, selector.exclude or VolumePattern())}
+        wanted = [each for each in self._select_servers(state, selector) if each.id not in unwanted]
+        return frozenset[VolumeId]().union(*(each.volume_ids for each in wanted))
+
     def _resolve_pattern(
-        self, state: ValidPolicy, spec: VolumePattern | None, is_fresh: bool
+        self, state: ValidPolicy, spec: VolumePattern | None, is_fresh: bool, shared: frozenset[VolumeId] = frozenset()
     ) -> tuple[Pattern, PvcVolumes]:
-        """Return the pattern with its PVCs and servers resolved to volume ids, and the matching PVCs."""
+        """Return the pattern with its PVCs and servers resolved to volume ids, and the matching PVCs. A volume in
+        `shared` does not match through a server."""
         if spec is None:
             return Pattern(), PvcVolumes()
         selector, pvcs = spec.persistent_volume_claims, PvcVolumes()
         if selector is not None:
             pvcs = self._objects.claimed(state.key.namespace, selector.match_labels, now=is_fresh)
-        ids = pvcs.volumes.union(
-            map(VolumeId, spec.volume_ids), *(each.volume_ids for each in self._select_servers(state, spec))
-        )
+        of_servers = set[VolumeId]().union(*(each.volume_ids for each in self._select_servers(state, spec)))
+        ids = pvcs.volumes.union(map(VolumeId, spec.volume_ids), of_servers - shared)
         return Pattern(ids, spec.volume_names, spec.metadata), pvcs
 
 
