@@ -240,8 +240,7 @@ def test_an_image_below_a_snapshot_names_the_snapshot(bank, kind):
     make(kind)
     qemu_img("create", "-f", kind, "-b", "image", "-F", kind, "image.monday")
     qemu_img("create", "-f", kind, "-b", "image.monday", "-F", kind, f"top.{kind}")
-    bank(f"import image --name web --format {kind}")
-    assert "image.monday" in bank.err
+    assert "image.monday" in bank(f"import image --name web --format {kind}", 1)
     assert f"top.{kind}" in bank(f"import image.monday --name web --format {kind}", 64)
 
 

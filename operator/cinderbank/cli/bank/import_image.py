@@ -95,9 +95,7 @@ class ImportOptions(BankOptions, ConfirmOptions, OutputOptions):
     Option("--name", type=_parse_name, required=True, help="the name of the volume, by which it is restored"),
     Option("--format", choices=FORMATS, help="format of FILE; required if it looks like anything but a raw disk"),
     Option("--size", type=_parse_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
-    Option(
-        "--allow-incomplete", action="store_true", help="accept a disk that is shorter than its partition table says"
-    ),
+    Option("--allow-incomplete", action="store_true", help="accept a file that may be only part of the current disk"),
     Option("--bootable", action="store_true", help="restore it as a bootable volume"),
     pair_option(
         "--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"
@@ -132,7 +130,8 @@ def import_image(arguments: ImportOptions) -> int:
     sparse files are not read. The format is never guessed, and all formats except
     raw need qemu-img and qemu-nbd. See docs/import.md.
 
-    The exit code is 1 if the disk was stored, but a partition ends beyond it.
+    The exit code is 1 if the disk was stored, but may be incomplete: a partition ends
+    beyond it, it is one part of a split disk, or it has a snapshot.
 
     Examples:
       cinderbank bank import disk.img --name web --bank ./backups
@@ -182,8 +181,8 @@ def _exit_code(disk: LocalDisk) -> int:
     if not disk.is_incomplete:
         return OK
     formats.say(
-        "The disk is shorter than its partition table says, so its backup may lack data. If the table is outdated, or"
-        " you want only this part, add --allow-incomplete."
+        "This may not be the whole, current disk, so its backup may lack data. If the warning does not apply, or you"
+        " want only this part, add --allow-incomplete."
     )
     return FAILED
 

@@ -26,7 +26,7 @@ class DiskInspection(NamedTuple):
     warnings: tuple[str, ...]
     may_need_uefi: bool
     is_incomplete: bool = False
-    """True if a partition may end beyond the input, and the user has not accepted that."""
+    """True if a partition may lie outside the input, and the user has not accepted that."""
 
 
 def inspect_disk(
@@ -51,6 +51,7 @@ def inspect_disk(
     is_incomplete = False
     if table is None:
         if (disk_bytes := size_by_backup_gpt(read, size_bytes)) > size_bytes:
+            is_incomplete = not allows_incomplete
             warnings.append(
                 f"{name} has {size_bytes} bytes, but ends with the backup GPT of a disk of {disk_bytes} bytes, so it may"
                 f" be only the last part. {_USE_WHOLE_DISK}"

@@ -49,6 +49,7 @@ class LocalDisk(NamedTuple):
     may_need_uefi: bool = False
     is_partition: bool = False
     is_incomplete: bool = False
+    """True if this may be only a part or an earlier state of the disk, and the user has not accepted that."""
 
 
 @contextmanager
@@ -221,7 +222,7 @@ def _open_seekable(
         warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=is_partition,
-        is_incomplete=found.is_incomplete,
+        is_incomplete=found.is_incomplete or (bool(warnings) and not allows_incomplete),
     )
 
 
@@ -291,7 +292,7 @@ def _open_stream(
         warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=file.is_partition(),
-        is_incomplete=found.is_incomplete,
+        is_incomplete=found.is_incomplete or (bool(warnings) and not allows_incomplete),
     )
 
 

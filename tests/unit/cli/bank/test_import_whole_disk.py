@@ -68,8 +68,27 @@ def test_advice_does_not_lead_below_a_snapshot(bank):
     assert "web-flat" not in bank("import web.vmdk --name web --format vmdk", 64) and "web-000001" in bank.err
     assert "web-000001" in bank("import web-flat.vmdk --name web --format vmdk", 64) and RAW_DISK_ADVICE not in bank.err
     os.symlink("web-flat.vmdk", "disk")
-    imported(bank, "--format raw")
+    bank("import disk --name web --format raw", 1)
     assert "web-000001" in bank.err
+
+
+@pytest.mark.parametrize(
+    ("files", "said"),
+    [
+        ({"web-flat.vmdk": bytes(1 << 20), "web-000001-delta.vmdk": b"COWD"}, "snapshot"),
+        ({"web-f001.vmdk": bytes(1 << 20)}, "part of a disk"),
+        ({"disk": gpt_disk()[DISK_BYTES // 2 :]}, "last part"),
+    ],
+    ids=["below a snapshot", "one extent", "second half"],
+)
+def test_a_part_or_an_earlier_state_of_a_disk_is_stored_but_fails_until_that_is_accepted(bank, files, said):
+    for name, data in files.items():
+        write(data, name)
+    name = next(iter(files))
+    bank(f"import {name} --name web --format raw", 1)
+    assert said in bank.err and "--allow-incomplete" in bank.err and exported(bank) == files[name]
+    imported(bank, "--format raw --allow-incomplete", file=name)
+    assert said in bank.err
 
 
 def test_advice_does_not_name_a_flat_file_in_which_the_disk_has_an_offset(bank):

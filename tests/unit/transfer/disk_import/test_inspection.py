@@ -52,7 +52,7 @@ def test_a_doubt_is_a_warning(case):
     data, said = DOUBTFUL[case]
     [warning] = inspect(data).warnings
     assert said in warning
-    assert inspect(data).is_incomplete == (said in ("part of a disk", str(DISK_BYTES)))
+    assert inspect(data).is_incomplete == (said in ("part of a disk", "last part", str(DISK_BYTES)))
 
 
 @pytest.mark.parametrize("sector_bytes", [512, 4096])
