@@ -19,8 +19,8 @@ from cinderbank.controllers.context.clients import status_conditions
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_STANDBY, key_of
-from cinderbank.restore.standby_state import NEEDS_TRANSPORT, OWNER_TAG, StandbyMode
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.restore.standby_state import NEEDS_TRANSPORT, StandbyMode
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG
 from cinderbank.standby import status
 from cinderbank.standby.observed import StandbyObserved, tag_of
 from cinderbank.standby.state import copy_with, with_failure
@@ -44,7 +44,7 @@ FILLED = copy_with(NEW, volume_id=VOLUME, content=CONTENT, recovery_point=CONTEN
 
 def seen_with(**changes: str) -> StandbyObserved:
     """`changes` apply to the standby volume."""
-    tags = {STANDBY_TAG: tag_of(KEY), OWNER_TAG: KEY.uid}
+    tags = {STANDBY_TAG: tag_of(KEY), STANDBY_OWNER_TAG: KEY.uid}
     volume = VolumeFacts(id=VOLUME, name="standby", status="available", size_gib=1, metadata=tags, updated_at="then")
     spec = VolumeStandbySpec.read(SPEC, "spec")
     return StandbyObserved(KEY, spec, False, NOW, (), {VOLUME: replace(volume, **changes)}, ())

@@ -14,8 +14,6 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.state import Transport
 
-OWNER_TAG = f"{STANDBY_TAG}-owner"
-"""Volume metadata: the uid of the VolumeStandby."""
 LEASE_TAG = f"{STANDBY_TAG}-lease"
 """Volume metadata: the uid of the only VolumeRestore that may write the volume."""
 UNDESCRIBED_TAG = f"{STANDBY_TAG}-undescribed"

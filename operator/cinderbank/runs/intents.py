@@ -300,16 +300,31 @@ UNFINISHED = "cinderbank.io/unfinished"
 
 STANDBY_TAG = "cinderbank.io/standby"
 """On the volumes and snapshots of a VolumeStandby: its NAMESPACE/NAME. Its other tags begin with this one."""
+STANDBY_OWNER_TAG = f"{STANDBY_TAG}-owner"
+"""Volume metadata: the uid of the VolumeStandby."""
+STANDBY_RETAINED_TAG = f"{STANDBY_TAG}-retained"
+"""Cinder's `updated_at` when the owner gave up the volume. If it has changed since, the volume may be in use."""
 
 TAG_PREFIX = "cinderbank.io/"
 _DELTA_SNAPSHOT_PREFIX = "cinderbank-delta-"
+
+
+def is_standby(volume: VolumeFacts) -> bool:
+    """Return True for the volume of a VolumeStandby, and for one that was retained and has not been used since."""
+    tags = volume.metadata
+    if STANDBY_TAG not in tags:
+        return False
+    if tags.get(STANDBY_OWNER_TAG):
+        return True  # no standby has given it up
+    # Once it has been attached or changed, it may have data that is in no backup.
+    return volume.status == "available" and tags.get(STANDBY_RETAINED_TAG) == volume.updated_at
 
 
 def is_temporary(volume: VolumeFacts) -> bool:
     """Return True for a backup's temporary volume, a drill's scratch volume, an unfinished restore, a standby, or the
     volume from which `cinderbank files` reads."""
     tags = volume.metadata
-    if BACKUP_TAG in tags or UNFINISHED in tags or STANDBY_TAG in tags:
+    if BACKUP_TAG in tags or UNFINISHED in tags or is_standby(volume):
         return True
     return RESTORE_TAG in tags and (DRILL_TAG in tags or is_files_pvc_name(tags.get(CSI_PVC_NAME, "")))
 

@@ -8,8 +8,7 @@ from datetime import timedelta
 from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.facts import SnapshotFacts, VolumeFacts
 from cinderbank.model import kubernetes_time
-from cinderbank.restore.standby_state import OWNER_TAG
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_RETAINED_TAG, STANDBY_TAG
 from cinderbank.runs.rules import DELETABLE_VOLUME
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
 from cinderbank.standby.delta_snapshot import unneeded_delta_snapshots
@@ -20,8 +19,6 @@ from cinderbank.time_format import parse_time_or_none
 
 HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
 """When the owner was last alive. The bank cannot record that, because it may be read-only."""
-RETAINED_TAG = f"{STANDBY_TAG}-retained"
-"""Cinder's `updated_at` when the owner gave up the volume. If it has changed since, the volume may be in use."""
 _HEARTBEAT_INTERVAL = timedelta(minutes=2)
 
 
@@ -132,7 +129,7 @@ def _give_up_retained(
         if volume is None or entry.lease or not o.is_deselected(entry):
             continue
         if not any(each.volume_id == volume.id for each in garbage):
-            yield TagVolume(volume.id, {OWNER_TAG: "", RETAINED_TAG: volume.updated_at})
+            yield TagVolume(volume.id, {STANDBY_OWNER_TAG: "", STANDBY_RETAINED_TAG: volume.updated_at})
 
 
 def _renew_heartbeat(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[TagVolume]:

@@ -16,9 +16,9 @@ from cinderbank.facts import RunWarning, SnapshotFacts, VolumeFacts
 from cinderbank.kube.objects import Key
 from cinderbank.ports.bank import BackupDescription, UnreadableBackup
 from cinderbank.restore.placement import VolumePlacement
-from cinderbank.restore.standby_state import OWNER_TAG, StandbyMode, StandbyStage
+from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.restore.steps import CREATING_STATUSES
-from cinderbank.runs.intents import STANDBY_TAG, delta_snapshot_name
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG, delta_snapshot_name
 from cinderbank.standby.state import RETRY_BACKOFF, is_same
 from cinderbank.time_format import format_time
 
@@ -151,7 +151,7 @@ class StandbyObserved:
 
     @cached_property
     def owned_volumes(self) -> Mapping[str, VolumeFacts]:
-        tags = {STANDBY_TAG: tag_of(self.key), OWNER_TAG: self.key.uid}.items()
+        tags = {STANDBY_TAG: tag_of(self.key), STANDBY_OWNER_TAG: self.key.uid}.items()
         return {each.id: each for each in self.volumes.values() if tags <= each.metadata.items()}
 
     @cached_property

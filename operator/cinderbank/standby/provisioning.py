@@ -8,10 +8,10 @@ from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
-from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.restore.standby_state import LEASE_TAG
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG, is_standby
 from cinderbank.runs.state import required
-from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
+from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from cinderbank.standby.delta_snapshot import clone_old_volume, without_delta_snapshot
 from cinderbank.standby.observed import NAME_PREFIX, TOKEN_TAG, StandbyObserved
 from cinderbank.standby.progress import with_volume, without_delta
@@ -81,11 +81,7 @@ def _was_made_for(volume: VolumeFacts, entry: StandbyVolume, o: StandbyObserved)
 
 def _is_unused(volume: VolumeFacts) -> bool:
     """False if somebody may have begun to use it: it was renamed or untagged, or has changed since it was retained."""
-    if not volume.name.startswith(NAME_PREFIX) or STANDBY_TAG not in volume.metadata:
-        return False
-    if volume.metadata.get(OWNER_TAG):
-        return True  # no standby has given it up
-    return volume.status == "available" and volume.metadata.get(RETAINED_TAG) == volume.updated_at
+    return volume.name.startswith(NAME_PREFIX) and is_standby(volume)
 
 
 def _is_covered_by_bank(volume: VolumeFacts, entry: StandbyVolume) -> bool:
@@ -101,19 +97,21 @@ def _adopt(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> Ent
     """Tag the volume as ours once its owner has gone, and record it once Cinder shows that tag."""
     if volume.id in o.owned_volumes:
         return _with_adopted_volume(entry, volume, o), None
-    owner_uid = volume.metadata.get(OWNER_TAG)
+    owner_uid = volume.metadata.get(STANDBY_OWNER_TAG)
     if owner_uid and _is_alive(owner_uid, o):
         message = (
             f"volume {volume.id} belongs to a VolumeStandby of the same name in another cluster. It is adopted once that"
             f" has been silent for {HEARTBEAT_TIMEOUT.seconds // 60} minutes; to keep separate volumes, use another name"
         )
         return with_failure(entry, "StandbyOwnedElsewhere", message, o.now, RECHECK_SECONDS), None
-    return entry, TagVolume(volume.id, {OWNER_TAG: o.key.uid, LEASE_TAG: "", HEARTBEAT_TAG: kubernetes_time(o.now)})
+    return entry, TagVolume(
+        volume.id, {STANDBY_OWNER_TAG: o.key.uid, LEASE_TAG: "", HEARTBEAT_TAG: kubernetes_time(o.now)}
+    )
 
 
 def _is_alive(owner_uid: str, o: StandbyObserved) -> bool:
     """True if that VolumeStandby has a recent heartbeat. It renews the heartbeat on only one of its volumes."""
-    volumes = [each for each in o.volumes.values() if each.metadata.get(OWNER_TAG) == owner_uid]
+    volumes = [each for each in o.volumes.values() if each.metadata.get(STANDBY_OWNER_TAG) == owner_uid]
     heartbeats = [parse_time_or_none(each.metadata.get(HEARTBEAT_TAG)) for each in volumes]
     return any(o.now - at < HEARTBEAT_TIMEOUT for at in heartbeats if at is not None)
 

@@ -12,9 +12,8 @@ from cinderbank.facts import SnapshotFacts, VolumeFacts
 from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.delta_snapshot import is_refused
 from cinderbank.restore.placement import VolumePlacement
-from cinderbank.restore.standby_state import OWNER_TAG
 from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume
-from cinderbank.runs.intents import SETTLE_SECONDS, STANDBY_TAG
+from cinderbank.runs.intents import SETTLE_SECONDS, STANDBY_OWNER_TAG, STANDBY_TAG
 from cinderbank.standby.delta_snapshot import is_delta_snapshot_step, without_delta_snapshot
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore, tag_of
 from cinderbank.standby.progress import discard_volume, without_delta
@@ -30,7 +29,7 @@ EntryAndStep = tuple[StandbyVolume, StandbyStep | None]
 def next_labels(entry: StandbyVolume, o: StandbyObserved) -> dict[str, Any]:
     """Return the name, description and metadata of the entry's next volume or snapshot."""
     description = f"Do not use. Standby of {entry.source}, kept by VolumeStandby {tag_of(o.key)}"[:255]
-    tags = {STANDBY_TAG: tag_of(o.key), OWNER_TAG: o.key.uid}
+    tags = {STANDBY_TAG: tag_of(o.key), STANDBY_OWNER_TAG: o.key.uid}
     return {"name": o.cloud_name(entry), "description": description, "metadata": tags}
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -22,7 +23,7 @@ from cinderbank.policy.volume_selection import (
     protectable_ids,
     select_volumes,
 )
-from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG
+from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG, STANDBY_OWNER_TAG, STANDBY_RETAINED_TAG, STANDBY_TAG
 from tests.fakes.clock import START
 from tests.unit.policy.children import volume, volume_id
 
@@ -128,3 +129,19 @@ def test_a_label_alone_makes_no_child() -> None:
 )
 def test_labels_of_gitops_tools_are_not_given_on(key: str, foreign: bool) -> None:
     assert is_reserved_label(key) is foreign
+
+
+@pytest.mark.parametrize(
+    ("owner", "status", "updated_at", "is_selected"),
+    [
+        pytest.param("uid", "in-use", "later", False, id="its standby writes it as a device"),
+        pytest.param("", "available", "then", False, id="retained and unused"),
+        pytest.param("", "in-use", "then", True, id="retained and attached"),
+        pytest.param("", "available", "later", True, id="retained and changed"),
+    ],
+)
+def test_a_retained_standby_volume_is_backed_up_once_it_is_used(owner, status, updated_at, is_selected):
+    tags = {STANDBY_TAG: "team/standby", STANDBY_OWNER_TAG: owner, STANDBY_RETAINED_TAG: "then"}
+    found = replace(volume(7, "db", metadata=tags), status=status, updated_at=updated_at)
+    assert bool(select_volumes([found], Pattern(names=("*",)), Pattern()).volumes) is is_selected
+    assert bool(protectable_ids([found])) is is_selected

@@ -13,8 +13,8 @@ from cinderbank.api.volume_standby import (
 )
 from cinderbank.facts import RunWarning, SnapshotFacts, VolumeFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, Key
-from cinderbank.restore.standby_state import AHEAD_OF_BANK, OWNER_TAG, SOURCE_REPLACED, StandbyMode, StandbyStage
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.restore.standby_state import AHEAD_OF_BANK, SOURCE_REPLACED, StandbyMode, StandbyStage
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG
 from cinderbank.standby.observed import NAME_PREFIX, TOKEN_TAG, BankScan, StandbyObserved, WatchedRestore, tag_of
 from cinderbank.standby.state import copy_with
 from tests.builders import found_backup
@@ -91,7 +91,7 @@ def peer(entry, **changes):
 
 def volume(status="available", tags=None, volume_id=VOLUME, **changes):
     """A volume of this standby, unchanged since its last write. None in `tags` removes a tag."""
-    usual = {STANDBY_TAG: tag_of(KEY), OWNER_TAG: KEY.uid, TOKEN_TAG: _NOTHING.token(MISSING, volume_id)}
+    usual = {STANDBY_TAG: tag_of(KEY), STANDBY_OWNER_TAG: KEY.uid, TOKEN_TAG: _NOTHING.token(MISSING, volume_id)}
     metadata = {key: value for key, value in (usual | (tags or {})).items() if value is not None}
     facts = VolumeFacts(
         id=volume_id,

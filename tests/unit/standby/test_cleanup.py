@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from cinderbank.model import kubernetes_time
-from cinderbank.restore.standby_state import OWNER_TAG
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_RETAINED_TAG
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
-from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG, cleanup_steps, drop_deselected
+from cinderbank.standby.cleanup import HEARTBEAT_TAG, cleanup_steps, drop_deselected
 from cinderbank.standby.state import copy_with
 from cinderbank.standby.steps import DeleteUpdate, TagVolume
 from tests.fakes.backups import NOW, VOLUME
@@ -56,13 +56,13 @@ NEW_SNAPSHOT = snapshot(name=AWAITED)
 REPLACING = copy_with(BEHIND, obsolete_volume_ids=("old",))
 GROWING = copy_with(INTERRUPTED, obsolete_volume_ids=("old",))
 DELETES_SNAPSHOT = [DeleteSnapshot("snapshot")]
-GIVES_UP = [TagVolume(VOLUME, {OWNER_TAG: "", RETAINED_TAG: IDLE.updated_at})]
+GIVES_UP = [TagVolume(VOLUME, {STANDBY_OWNER_TAG: "", STANDBY_RETAINED_TAG: IDLE.updated_at})]
 STEPS = {
     "an obsolete volume": ([REPLACING], seen(ALIVE, OLD), [DeleteVolume("old")]),
     "its snapshot goes first": ([REPLACING], seen(ALIVE, OLD, OLD_SNAPSHOT), DELETES_SNAPSHOT),
     "its snapshot is the recovery point": ([GROWING], seen(ALIVE, OLD, OLD_SNAPSHOT), []),
     "it is attached": ([REPLACING], seen(ALIVE, replace(OLD, status="in-use")), []),
-    "it has another owner": ([REPLACING], seen(ALIVE, volume(tags={OWNER_TAG: "other"}, volume_id="old")), []),
+    "it has another owner": ([REPLACING], seen(ALIVE, volume(tags={STANDBY_OWNER_TAG: "other"}, volume_id="old")), []),
     "a volume that has lost its entry": ([], seen(IDLE, SNAPSHOT), []),
     "also without a snapshot": ([], seen(IDLE), []),
     "an awaited volume": ([MISSING], seen(new_volume()), []),

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from cinderbank.restore.standby_state import NEEDS_TRANSPORT, OWNER_TAG, StandbyStage
-from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.restore.standby_state import NEEDS_TRANSPORT, StandbyStage
+from cinderbank.runs.intents import RESTORE_TAG, STANDBY_OWNER_TAG
 from cinderbank.standby.progress import advance_recovery_points, with_facts, with_targets
 from cinderbank.standby.state import copy_with, state_of, with_failure
 from tests.fakes.backups import NOW
@@ -48,7 +48,7 @@ def returned(**changes):
     return update(stage=StandbyStage.RETURNED, **changes)
 
 
-TAKEN = volume(tags={OWNER_TAG: None, RESTORE_TAG: "failover"})
+TAKEN = volume(tags={STANDBY_OWNER_TAG: None, RESTORE_TAG: "failover"})
 UNSUITABLE = update(outcome="Failed", problem=replace(PROBLEM, reason=NEEDS_TRANSPORT))
 FACTS = {
     "an update is writing": (UPDATING, seen(ATTACHED, SNAPSHOT, update(has_started=True)), "UPDATING", True),

@@ -9,10 +9,10 @@ from cinderbank.errors import Conflict, Forbidden, InvalidSpec, OverQuota, Unava
 from cinderbank.model import kubernetes_time
 from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.placement import PlacementReason, VolumePlacement
-from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode
+from cinderbank.restore.standby_state import LEASE_TAG, StandbyMode
 from cinderbank.restore.steps import CreateVolume
-from cinderbank.runs.intents import STANDBY_TAG
-from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_RETAINED_TAG, STANDBY_TAG
+from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from cinderbank.standby.observed import TOKEN_TAG
 from cinderbank.standby.provisioning import DATA_ORIGIN_TAG, DATA_TIME_TAG, adoptable_volume
 from cinderbank.standby.requests import with_error
@@ -73,7 +73,7 @@ SNAPSHOTS = {"step": "snapshot"}
 CLONES_SNAPSHOT = {"step": "clone snapshot"}
 EXTENDS = {"step": ExtendVolume(VOLUME, 2)}
 DISCARDS = NEXT | {"volume_id": None, "size_gib": 0, "is_blank": False, "obsolete_volume_ids": (VOLUME,)}
-ADOPTS = {"step": TagVolume(VOLUME, {OWNER_TAG: KEY.uid, LEASE_TAG: "", HEARTBEAT_TAG: kubernetes_time(NOW)})}
+ADOPTS = {"step": TagVolume(VOLUME, {STANDBY_OWNER_TAG: KEY.uid, LEASE_TAG: "", HEARTBEAT_TAG: kubernetes_time(NOW)})}
 RECORDS_ADOPTED = {"volume_id": VOLUME, "size_gib": 1, "has_snapshots": True}
 
 TAGGED = volume(tags={LEASE_TAG: "failover"})
@@ -106,12 +106,16 @@ def placed(*facts, volume_type=None, zone=None, **changes):
 
 
 def foreign(silent_minutes, owner="other", **changes):
-    return volume(tags={OWNER_TAG: owner, HEARTBEAT_TAG: kubernetes_time(NOW - silent_minutes * MINUTE)}, **changes)
+    return volume(
+        tags={STANDBY_OWNER_TAG: owner, HEARTBEAT_TAG: kubernetes_time(NOW - silent_minutes * MINUTE)}, **changes
+    )
 
 
 def retained(status="available", **changes):
     return volume(
-        status, {OWNER_TAG: "", RETAINED_TAG: IDLE.updated_at, HEARTBEAT_TAG: kubernetes_time(NOW)}, **changes
+        status,
+        {STANDBY_OWNER_TAG: "", STANDBY_RETAINED_TAG: IDLE.updated_at, HEARTBEAT_TAG: kubernetes_time(NOW)},
+        **changes,
     )
 
 
@@ -162,7 +166,7 @@ PROVISIONING = {
     "the clone has failed": (MISSING, seen(new_volume("error", source_volume_id="old")), NEXT | {"no_delta": True}),
     "a retained volume is adopted at once": (MISSING, placed(retained()), ADOPTS),
     "its owner is silent": (MISSING, placed(foreign(10)), ADOPTS),
-    "its owner has no heartbeat": (MISSING, placed(volume(tags={OWNER_TAG: "other"})), ADOPTS),
+    "its owner has no heartbeat": (MISSING, placed(volume(tags={STANDBY_OWNER_TAG: "other"})), ADOPTS),
     "its owner is alive": (MISSING, placed(foreign(9)), {"failure": "StandbyOwnedElsewhere"}),
     "the heartbeat is on another volume": (
         MISSING,

@@ -54,7 +54,7 @@ from cinderbank.policy.volume_selection import (
     run_label,
     trigger_digest,
 )
-from cinderbank.runs.intents import STANDBY_TAG, UNFINISHED
+from cinderbank.runs.intents import UNFINISHED, is_standby
 from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
 from cinderbank.runs.pvc.temporary import is_files_pvc
@@ -94,7 +94,7 @@ class _CachedVolumes:
 
 def _is_in_the_making(volume: VolumeFacts) -> bool:
     """No policy selects a volume that is listed like this, although a PVC or a server may have it by now."""
-    return volume.status == "creating" or UNFINISHED in volume.metadata or STANDBY_TAG in volume.metadata
+    return volume.status == "creating" or UNFINISHED in volume.metadata or is_standby(volume)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,6 @@ from cinderbank.restore.standby.steps import may_have_job
 from cinderbank.restore.standby_state import (
     LEASE_TAG,
     MAX_GAP_SECONDS,
-    OWNER_TAG,
     StandbyMemory,
     StandbyMode,
     Standbys,
@@ -53,7 +52,7 @@ def with_leased_volume(seen: RestoreObserved, context: ReconcileContext) -> Rest
     volumes = [
         each
         for each in found.volumes
-        if ((each.id, each.metadata.get(OWNER_TAG)) in offered and intents.STANDBY_TAG in each.metadata)
+        if ((each.id, each.metadata.get(intents.STANDBY_OWNER_TAG)) in offered and intents.STANDBY_TAG in each.metadata)
         or (not offered and intents.is_for(memory, intents.VOLUME, each.id))
     ]
     seen, use = replace(found, volumes=seen.volumes, leased_volume=next(iter(volumes), None)), required(memory.standby)
