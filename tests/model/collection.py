@@ -201,8 +201,9 @@ class Collection:
                 over |= roll.over - roll.live
         called = {each for roll in found.rolls.values() for each in roll.over - roll.live}
         waiting = found.stored & (called | found.tombs.keys())
+        discarded = {each for each in waiting if self._was_discarded(each, found)}
         names = yield from self._compared(found, over, set(found.tombs))
-        over |= {each for each in waiting if found.tombs.get(each) is Tomb.NEVER_LENT}
+        over |= discarded
         for session in sorted(over):
             yield from self._sweep(session, names)
             if session not in found.pinned:
@@ -210,6 +211,11 @@ class Collection:
         yield from self._sweep_others(found.stored - over - waiting, names, found)
         yield from self._shorten(found, over)
         return found
+
+    def _was_discarded(self, session: int, found: Found) -> bool:
+        if self.store.manifest(session) and self.rules.discarded_session_has_no_manifest:
+            return False
+        return found.tombs.get(session) is Tomb.NEVER_LENT
 
     def _repeat_deletions(self, volume: int) -> Actor:
         """Those that ended before their roll was there."""

@@ -34,7 +34,7 @@ class SettlingCollection(Collection):
             members |= roll.live - found.tombs.keys()
             called |= roll.over
         undeleted = yield from self._backups_among(called - found.tombs.keys())
-        discarded = {each for each in found.stored if found.tombs.get(each) is Tomb.NEVER_LENT}
+        discarded = {each for each in found.stored if self._was_discarded(each, found)}
         deleted = (called | found.stored & found.tombs.keys()) - undeleted - discarded
         recent = self._recent(deleted, found)
         members = (members | undeleted) - recent

@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data import commit
-from cinderbank.bank.format.records import BaseRef, Tombstone
+from cinderbank.bank.format.records import BaseRef, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance.gc import collect
 from cinderbank.errors import Unavailable
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
@@ -38,6 +38,16 @@ def test_a_discard_after_a_delete_frees_no_chunk_that_was_lent() -> None:
     whole.collect(PARIS)
     assert whole.bank(PARIS).discard(PARIS, FIRST)
     assert whole.restore(PARIS, SECOND) == whole.contents[(PARIS, SECOND)]
+
+
+def test_a_discarded_session_with_a_late_manifest_keeps_its_chunks() -> None:
+    """If its tombstone were lost, a repair would make it a backup."""
+    whole = WholeBank()
+    whole.back_up(PARIS, FIRST, DISK, "abc", ends="manifest")
+    whole.store.put(layout.tombstone(PARIS, FIRST), Tombstone(DISK, TombstoneCause.DISCARDED).dump())
+    chunks = {key for key in whole.store.objects if "/chunks/" in key}
+    whole.collect(PARIS)
+    assert chunks and chunks <= whole.store.objects.keys()
 
 
 def test_lent_chunks_go_with_the_last_backup_that_needs_them() -> None:

@@ -8,7 +8,7 @@ from tests.model.protocol import PROTOCOL
 from tests.model.replicas import ReplicatedStore
 from tests.model.schedule import FamilySchedule, StaleFamilySchedule
 from tests.model.settling import SETTLING_DAYS
-from tests.model.store import Store
+from tests.model.store import Request, Store
 from tests.sweeps import sampled
 
 BLOCKS, BLOCK_SIZE = 10, 40
@@ -115,7 +115,21 @@ def discard_is_overtaken_by_a_deletion(stage):
     slow.finish()
 
 
+def discarded_session_loses_its_tomb_and_is_repaired(stage):
+    writer = stage.writer(OLD).until("PUT", "manifest")
+    stage.discarding(OLD).until("DELETE", "intent")  # it is killed here
+    writer.finish()
+    slow = stage.collection()
+    while slow.next not in (None, Request("LIST", "chunk", OLD)):
+        slow.step()
+    stage.lose("tomb", OLD)
+    stage.repair()
+    stage.back_up(CLONE, OLD)
+    slow.finish()
+
+
 DIRECTED = {
+    "discarded_session_has_no_manifest": (discarded_session_loses_its_tomb_and_is_repaired, Store),
     "batch_puts_all_tombs_first": (backup_begins_during_a_batch, Store),
     "bases_are_linked": (clone_is_not_copied_yet, Store),
     "rolls_cover_the_family": (clone_is_not_copied_yet, Store),
