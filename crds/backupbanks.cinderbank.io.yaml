@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 81f4f708406a16ff
+    cinderbank.io/schema-hash: 7da330bd51dc21ef
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -771,8 +771,8 @@ spec:
                 type: string
                 maxLength: 64
               selection:
-                description: Set while a ClusterBackupBank provides this bank and selects the namespace.
-                  Without it, nothing is deleted from such a bank.
+                description: For internal use. Set while a ClusterBackupBank provides this bank and selects
+                  the namespace. Without it, nothing is deleted from such a bank.
                 type: object
                 required:
                 - sinceTime
@@ -816,16 +816,16 @@ spec:
                       one sees only its own backups.
                     type: boolean
                   namespaceUid:
-                    description: UID of this Namespace.
+                    description: For internal use. UID of this Namespace.
                     type: string
                     maxLength: 1024
                   createdTime:
-                    description: When this Namespace was created.
+                    description: For internal use. When this Namespace was created.
                     type: string
                     format: date-time
                   successions:
-                    description: The last change of the owner at each site. The backups from before it
-                      are hidden.
+                    description: For internal use. The last change of the owner at each site. The backups
+                      from before it are hidden.
                     type: array
                     items:
                       description: A change of the owner of the namespace's name.
@@ -853,8 +853,8 @@ spec:
                           type: boolean
                     maxItems: 4096
                   laterOwners:
-                    description: UIDs of the Namespaces that got this name later, at another site. Their
-                      backups are hidden.
+                    description: For internal use. UIDs of the Namespaces that got this name later, at
+                      another site. Their backups are hidden.
                     type: array
                     items:
                       type: string
@@ -875,7 +875,7 @@ spec:
                   maxLength: 64
                 maxItems: 16
               formatVersion:
-                description: Version of the bank's format, for example 1.
+                description: For internal use. Version of the bank's format, for example 1.
                 type: integer
                 format: int64
                 minimum: 0
@@ -971,7 +971,7 @@ spec:
                     type: string
                     format: date-time
                   backups:
-                    description: Number of backups that the bank had then.
+                    description: For internal use. Number of backups that the bank had then.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1025,8 +1025,8 @@ spec:
                     maxLength: 32
                     pattern: ^[0-9a-f]{32}$
                   removedKeyIDs:
-                    description: IDs of keys that were in the Secret when they were removed from the bank.
-                      They are never used again, whatever the bucket contains.
+                    description: For internal use. IDs of keys that were in the Secret when they were
+                      removed from the bank. They are never used again, whatever the bucket contains.
                     type: array
                     items:
                       type: string
@@ -1050,7 +1050,8 @@ spec:
                     type: string
                     format: date-time
                   freedObjects:
-                    description: Number of objects that the last garbage collection deleted.
+                    description: For internal use. Number of objects that the last garbage collection
+                      deleted.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1105,7 +1106,8 @@ spec:
                 type: object
                 properties:
                   observedGeneration:
-                    description: The metadata.generation whose spec.catalog the last sync used.
+                    description: For internal use. The metadata.generation whose spec.catalog the last
+                      sync used.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1114,16 +1116,16 @@ spec:
                     type: string
                     format: date-time
                   lastTryTime:
-                    description: When a sync was last tried, successfully or not.
+                    description: For internal use. When a sync was last tried, successfully or not.
                     type: string
                     format: date-time
                   backups:
-                    description: Number of backups in the bank that match the selector.
+                    description: For internal use. Number of backups in the bank that match the selector.
                     type: integer
                     format: int64
                     minimum: 0
                   recoveryPoints:
-                    description: Number of these backups that have a RecoveryPoint.
+                    description: For internal use. Number of these backups that have a RecoveryPoint.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1133,7 +1135,8 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that these backups belong to, counted up to 20000.
+                    description: For internal use. Number of volumes that these backups belong to, counted
+                      up to 20000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1144,8 +1147,8 @@ spec:
                     format: int64
                     minimum: 0
                   pending:
-                    description: Number of RecoveryPoints that are still to be created or deleted; the
-                      sync continues.
+                    description: For internal use. Number of RecoveryPoints that are still to be created
+                      or deleted; the sync continues.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1171,8 +1174,9 @@ spec:
                     type: string
                     maxLength: 1024
                   observedRequest:
-                    description: The annotation cinderbank.io/sync-request when the last sync began; empty
-                      if there was none. A new value of the annotation starts a sync at once.
+                    description: For internal use. The annotation cinderbank.io/sync-request when the
+                      last sync began; empty if there was none. A new value of the annotation starts a
+                      sync at once.
                     type: string
                     maxLength: 64
               copies:
@@ -1211,8 +1215,8 @@ spec:
                     type: string
                     format: date-time
                   lastDeselectedTime:
-                    description: When a ClusterBackupBank was last seen not to select the namespace. No
-                      copy expires for 7 days after that.
+                    description: For internal use. When a ClusterBackupBank was last seen not to select
+                      the namespace. No copy expires for 7 days after that.
                     type: string
                     format: date-time
                   reason:
@@ -1297,7 +1301,7 @@ spec:
                           type: string
                           format: date-time
                         ownBankOnly:
-                          description: No longer set.
+                          description: For internal use. No longer set.
                           type: boolean
                         hasEarlierBackups:
                           description: True if its volume has no backup and was not restored, but an earlier

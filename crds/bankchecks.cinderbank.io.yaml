@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 03ce1302ea9d9fa0
+    cinderbank.io/schema-hash: 61bc92d7d6ae66d8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -348,8 +348,8 @@ spec:
                 format: int64
                 minimum: 0
               attempts:
-                description: Number of attempts. A new attempt starts after an outage or a restart of
-                  the operator.
+                description: For internal use. Number of attempts. A new attempt starts after an outage
+                  or a restart of the operator.
                 type: integer
                 format: int64
                 minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 635eebffabf888c6
+    cinderbank.io/schema-hash: 48fe22612e083412
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1134,18 +1134,18 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               secretsNamespace:
-                description: The operator's namespace, from which the Secrets are read.
+                description: For internal use. The operator's namespace, from which the Secrets are read.
                 type: string
                 maxLength: 1024
               maxConcurrentTransfers:
-                description: The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the
-                  duration of a recovery from it.
+                description: For internal use. The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The
+                  CLI estimates the duration of a recovery from it.
                 type: integer
                 format: int64
                 minimum: 0
               cloudRequestsPerSecond:
-                description: The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the
-                  same estimate.
+                description: For internal use. The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded
+                  down, for the same estimate.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1200,7 +1200,8 @@ spec:
                     format: int64
                     minimum: 0
                   ownBankOnly:
-                    description: 'Always 0: only backups in the cluster''s bank protect a PVC.'
+                    description: 'For internal use. Always 0: only backups in the cluster''s bank protect
+                      a PVC.'
                     type: integer
                     format: int64
                     minimum: 0
@@ -1236,7 +1237,7 @@ spec:
                       type: boolean
                 maxItems: 50
               ownBankOnly:
-                description: No longer set.
+                description: For internal use. No longer set.
                 type: array
                 items:
                   description: A PVC that is not protected.

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: de894679703b460a
+    cinderbank.io/schema-hash: 40d51fe52d27ac68
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -251,9 +251,9 @@ spec:
                 type: string
                 maxLength: 317
               lineage:
-                description: 'Volume metadata that records the origin of the volume: the restore that
-                  created it, the original volume that it descends from (cinderbank.io/origin), and the
-                  PVC that it was created for.'
+                description: 'For internal use. Volume metadata that records the origin of the volume:
+                  the restore that created it, the original volume that it descends from (cinderbank.io/origin),
+                  and the PVC that it was created for.'
                 type: object
                 additionalProperties:
                   type: string

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 634997acf6cc717a
+    cinderbank.io/schema-hash: a97fcf4673b8a129
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1228,7 +1228,7 @@ spec:
                 type: string
                 format: date-time
               resumeTime:
-                description: When the last suspension of the namespace ended.
+                description: For internal use. When the last suspension of the namespace ended.
                 type: string
                 format: date-time
               missedRuns:
@@ -1260,18 +1260,19 @@ spec:
                     type: string
                     maxLength: 256
                   repeat:
-                    description: True if the run only retries failed backups.
+                    description: For internal use. True if the run only retries failed backups.
                     type: boolean
               scheduledUntil:
-                description: All scheduled times up to this one were run, missed or suspended.
+                description: For internal use. All scheduled times up to this one were run, missed or
+                  suspended.
                 type: string
                 format: date-time
               observedSchedule:
-                description: The schedule and time zone that scheduledUntil refers to.
+                description: For internal use. The schedule and time zone that scheduledUntil refers to.
                 type: string
                 maxLength: 256
               lastRepeatTime:
-                description: When the failed backups of the last run were last retried.
+                description: For internal use. When the failed backups of the last run were last retried.
                 type: string
                 format: date-time
               nextRepeatTime:
@@ -1318,13 +1319,14 @@ spec:
                       type: string
                       format: date-time
                     createdTime:
-                      description: When the volume was created; only set if it has no good backup.
+                      description: For internal use. When the volume was created; only set if it has no
+                        good backup.
                       type: string
                       format: date-time
                 maxItems: 20
               selectedVolumeIDs:
-                description: IDs of all selected volumes. Set only if status.volumes does not list them
-                  all.
+                description: For internal use. IDs of all selected volumes. Set only if status.volumes
+                  does not list them all.
                 type: array
                 items:
                   type: string
@@ -1370,13 +1372,14 @@ spec:
                       type: string
                       format: date-time
                     createdTime:
-                      description: When the volume was created; only set if it has no good backup.
+                      description: For internal use. When the volume was created; only set if it has no
+                        good backup.
                       type: string
                       format: date-time
                 maxItems: 20
               releasedVolumeIDs:
-                description: Volumes that were deliberately removed from the selection by exclude, a change
-                  of the selector, or a restore.
+                description: For internal use. Volumes that were deliberately removed from the selection
+                  by exclude, a change of the selector, or a restore.
                 type: array
                 items:
                   type: string
@@ -1384,8 +1387,8 @@ spec:
                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                 maxItems: 10000
               observedSelector:
-                description: Digest of spec.selector without exclude, which the operator uses to detect
-                  changes.
+                description: For internal use. Digest of spec.selector without exclude, which the operator
+                  uses to detect changes.
                 type: string
                 maxLength: 64
               retention:
@@ -1443,12 +1446,12 @@ spec:
                           maxItems: 10
                     maxItems: 20
                   going:
-                    description: Written only by version 0.6.0 and earlier. Use toDelete.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use toDelete.
                     type: integer
                     format: int64
                     minimum: 0
                   deletedInRun:
-                    description: Written only by version 0.6.0 and earlier. Use status.deletedInRun.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use status.deletedInRun.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1542,7 +1545,8 @@ spec:
                           type: string
                           format: date-time
                         createdTime:
-                          description: When the volume was created; only set if it has no good backup.
+                          description: For internal use. When the volume was created; only set if it has
+                            no good backup.
                           type: string
                           format: date-time
                     maxItems: 20
@@ -1566,8 +1570,8 @@ spec:
                       maxLength: 255
                     maxItems: 20
               verify:
-                description: Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime
-                  of the BackupBank.
+                description: For internal use. Written only by version 0.6.0 and earlier, for spec.verify.
+                  Use status.nextCheckTime of the BackupBank.
                 type: object
                 properties:
                   nextRunTime:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a4d87ff21b26dd3b
+    cinderbank.io/schema-hash: 14d972446a106c38
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1060,17 +1060,18 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: ID, region and Keystone of the OpenStack project that contains the temporary
-                  resources.
+                description: For internal use. ID, region and Keystone of the OpenStack project that contains
+                  the temporary resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Human-readable description of the cloud, project and region. The wording
-                  may change in any release.
+                description: For internal use. Human-readable description of the cloud, project and region.
+                  The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
-                description: The project of the cluster's nodes, if a volume is moved there to be attached.
+                description: For internal use. The project of the cluster's nodes, if a volume is moved
+                  there to be attached.
                 type: string
                 maxLength: 1024
               source:
@@ -1095,26 +1096,26 @@ spec:
                     format: int64
                     minimum: 0
                   description:
-                    description: Description of the volume.
+                    description: For internal use. Description of the volume.
                     type: string
                     maxLength: 32768
                   volumeType:
-                    description: Volume type, for example ssd.
+                    description: For internal use. Volume type, for example ssd.
                     type: string
                     maxLength: 1024
                   availabilityZone:
-                    description: Availability zone, for example nova.
+                    description: For internal use. Availability zone, for example nova.
                     type: string
                     maxLength: 1024
                   bootable:
-                    description: True if a server can boot from the volume.
+                    description: For internal use. True if a server can boot from the volume.
                     type: boolean
                   encrypted:
-                    description: True if Cinder encrypts the volume.
+                    description: For internal use. True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. For a restore it is set only if the key
-                      is stored in the bank with the backup.
+                    description: For internal use. How the volume is encrypted. For a restore it is set
+                      only if the key is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -1144,35 +1145,37 @@ spec:
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
                   status:
-                    description: Cinder's status of the volume at that time, for example in-use.
+                    description: For internal use. Cinder's status of the volume at that time, for example
+                      in-use.
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: ID of the snapshot that the volume was created from, if any.
+                    description: For internal use. ID of the snapshot that the volume was created from,
+                      if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                   createdTime:
-                    description: When the volume was created.
+                    description: For internal use. When the volume was created.
                     type: string
                     format: date-time
                   metadata:
-                    description: Metadata of the volume. It is stored in the backup.
+                    description: For internal use. Metadata of the volume. It is stored in the backup.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   imageMetadata:
-                    description: Properties of the image that the volume was created from. They are needed
-                      to boot from it.
+                    description: For internal use. Properties of the image that the volume was created
+                      from. They are needed to boot from it.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: IDs of the servers that the volume was attached to.
+                    description: For internal use. IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -1202,14 +1205,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: StorageClass of the PVC. Empty if it has none.
+                    description: For internal use. StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Access modes of the PVC.
+                    description: For internal use. Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -1220,15 +1223,15 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: 'Volume mode of the PVC: Filesystem or Block.'
+                    description: 'For internal use. Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system type of the PersistentVolume, if any. It is `unknown` if
-                      the operator may not read the PersistentVolume.
+                    description: For internal use. File system type of the PersistentVolume, if any. It
+                      is `unknown` if the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
@@ -1237,14 +1240,16 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: Labels of the PVC, except for cluster-specific ones.
+                        description: For internal use. Labels of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: Annotations of the PVC, except for cluster-specific ones.
+                        description: For internal use. Annotations of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -1279,13 +1284,13 @@ spec:
                         description: True if the evidence is weak.
                         type: boolean
                   request:
-                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
-                      gives it to a PVC that it creates.
+                    description: For internal use. Storage that the backed-up PVC requests, for example
+                      1500Mi. A restore gives it to a PVC that it creates.
                     type: string
                     maxLength: 32
                   reclaimPolicy:
-                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
-                      set if the backup decides the policy.
+                    description: For internal use. Reclaim policy of the backed-up PersistentVolume. In
+                      a restore, it is set if the backup decides the policy.
                     type: string
                     enum:
                     - Delete
@@ -1365,8 +1370,8 @@ spec:
                 type: string
                 format: date-time
               outcome:
-                description: Result of the backup or restore. It is decided once, before the cleanup of
-                  temporary resources has finished.
+                description: For internal use. Result of the backup or restore. It is decided once, before
+                  the cleanup of temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -1426,8 +1431,9 @@ spec:
                     description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of consecutive failures. The operator backs off longer after each
-                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
+                description: For internal use. Number of consecutive failures. The operator backs off
+                  longer after each one. spec.retryLimit applies to the tries in status.intents, not to
+                  this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1465,7 +1471,8 @@ spec:
                     type: string
                     maxLength: 32768
                   time:
-                    description: The time up to which the durations of this delay are counted.
+                    description: For internal use. The time up to which the durations of this delay are
+                      counted.
                     type: string
                     format: date-time
                   needsPerson:
@@ -1477,25 +1484,26 @@ spec:
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: Seconds spent in the state Working, or in the state Queued at the same
-                      queue position.
+                    description: For internal use. Seconds spent in the state Working, or in the state
+                      Queued at the same queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: Seconds of work before the delay. The more work would be lost, the longer
-                      the operator waits before it gives up.
+                    description: For internal use. Seconds of work before the delay. The more work would
+                      be lost, the longer the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: Highest number of bytes that any attempt of the current transfer has processed.
-                  A new attempt counts as progress only after it exceeds this number.
+                description: For internal use. Highest number of bytes that any attempt of the current
+                  transfer has processed. A new attempt counts as progress only after it exceeds this
+                  number.
                 type: integer
                 format: int64
                 minimum: 0
               transferAttempt:
-                description: How many transfers were started.
+                description: For internal use. How many transfers were started.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1618,25 +1626,25 @@ spec:
                     - Following
                     - Done
                   deadline:
-                    description: When the leader stops waiting in this stage.
+                    description: For internal use. When the leader stops waiting in this stage.
                     type: string
                     format: date-time
                   leader:
-                    description: Backup ID of the leader, which is the member that runs the hooks and
-                      coordinates the set.
+                    description: For internal use. Backup ID of the leader, which is the member that runs
+                      the hooks and coordinates the set.
                     type: string
                     maxLength: 26
                     pattern: ^[0-9A-Z]*$
                   members:
-                    description: Backup IDs of the members. Set only on the leader.
+                    description: For internal use. Backup IDs of the members. Set only on the leader.
                     type: array
                     items:
                       type: string
                       maxLength: 26
                     maxItems: 64
                   taken:
-                    description: The members whose snapshots were available before the thaw was requested.
-                      Only the leader lists others.
+                    description: For internal use. The members whose snapshots were available before the
+                      thaw was requested. Only the leader lists others.
                     type: array
                     items:
                       type: string
@@ -1667,13 +1675,13 @@ spec:
                           maxLength: 1024
                     maxItems: 128
                   hooksDone:
-                    description: Number of hooks whose `before` command has finished. Set only on the
-                      leader.
+                    description: For internal use. Number of hooks whose `before` command has finished.
+                      Set only on the leader.
                     type: integer
                     format: int64
                     minimum: 0
                   together:
-                    description: True if all members took their snapshots together.
+                    description: For internal use. True if all members took their snapshots together.
                     type: boolean
                   problem:
                     description: Why the snapshot was not taken as requested.
@@ -1691,7 +1699,7 @@ spec:
                         type: string
                         maxLength: 1024
                       fatal:
-                        description: True if the backup fails because of it.
+                        description: For internal use. True if the backup fails because of it.
                         type: boolean
                   waitingFor:
                     description: The hook and Pod that the leader is waiting for, and why. Set only on
@@ -1699,22 +1707,22 @@ spec:
                     type: string
                     maxLength: 1024
                   silentSinceTime:
-                    description: The time since which a Pod has been unable to run its hook. Set only
-                      on the leader.
+                    description: For internal use. The time since which a Pod has been unable to run its
+                      hook. Set only on the leader.
                     type: string
                     format: date-time
               sourceTags:
-                description: Tags that the operator adds to the backup. They record the server of the
-                  volume, its PVC in another namespace, or that the PVC named in the volume's metadata
-                  does not use the volume any more.
+                description: For internal use. Tags that the operator adds to the backup. They record
+                  the server of the volume, its PVC in another namespace, or that the PVC named in the
+                  volume's metadata does not use the volume any more.
                 type: object
                 additionalProperties:
                   type: string
                   maxLength: 255
                 maxProperties: 16
               serverDescription:
-                description: Description of the server in the format of spec.server, as JSON text. Set
-                  if the volume is the only volume of a server.
+                description: For internal use. Description of the server in the format of spec.server,
+                  as JSON text. Set if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
               missedChange:
@@ -1738,7 +1746,7 @@ spec:
                   Retain and then back to Delete.
                 type: boolean
               copies:
-                description: The copies that version 0.6.0 or earlier has made for spec.copies.
+                description: For internal use. The copies that version 0.6.0 or earlier has made for spec.copies.
                 type: array
                 items:
                   description: One copy of the backup in another bank.

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6967f91f65fc57e6
+    cinderbank.io/schema-hash: 20de3cc21f1a6da1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -971,17 +971,18 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: ID, region and Keystone of the OpenStack project that contains the temporary
-                  resources.
+                description: For internal use. ID, region and Keystone of the OpenStack project that contains
+                  the temporary resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Human-readable description of the cloud, project and region. The wording
-                  may change in any release.
+                description: For internal use. Human-readable description of the cloud, project and region.
+                  The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
-                description: The project of the cluster's nodes, if a volume is moved there to be attached.
+                description: For internal use. The project of the cluster's nodes, if a volume is moved
+                  there to be attached.
                 type: string
                 maxLength: 1024
               source:
@@ -1006,26 +1007,26 @@ spec:
                     format: int64
                     minimum: 0
                   description:
-                    description: Description of the volume.
+                    description: For internal use. Description of the volume.
                     type: string
                     maxLength: 32768
                   volumeType:
-                    description: Volume type, for example ssd.
+                    description: For internal use. Volume type, for example ssd.
                     type: string
                     maxLength: 1024
                   availabilityZone:
-                    description: Availability zone, for example nova.
+                    description: For internal use. Availability zone, for example nova.
                     type: string
                     maxLength: 1024
                   bootable:
-                    description: True if a server can boot from the volume.
+                    description: For internal use. True if a server can boot from the volume.
                     type: boolean
                   encrypted:
-                    description: True if Cinder encrypts the volume.
+                    description: For internal use. True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. For a restore it is set only if the key
-                      is stored in the bank with the backup.
+                    description: For internal use. How the volume is encrypted. For a restore it is set
+                      only if the key is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -1055,35 +1056,37 @@ spec:
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
                   status:
-                    description: Cinder's status of the volume at that time, for example in-use.
+                    description: For internal use. Cinder's status of the volume at that time, for example
+                      in-use.
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: ID of the snapshot that the volume was created from, if any.
+                    description: For internal use. ID of the snapshot that the volume was created from,
+                      if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                   createdTime:
-                    description: When the volume was created.
+                    description: For internal use. When the volume was created.
                     type: string
                     format: date-time
                   metadata:
-                    description: Metadata of the volume. It is stored in the backup.
+                    description: For internal use. Metadata of the volume. It is stored in the backup.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   imageMetadata:
-                    description: Properties of the image that the volume was created from. They are needed
-                      to boot from it.
+                    description: For internal use. Properties of the image that the volume was created
+                      from. They are needed to boot from it.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: IDs of the servers that the volume was attached to.
+                    description: For internal use. IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -1113,14 +1116,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: StorageClass of the PVC. Empty if it has none.
+                    description: For internal use. StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Access modes of the PVC.
+                    description: For internal use. Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -1131,15 +1134,15 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: 'Volume mode of the PVC: Filesystem or Block.'
+                    description: 'For internal use. Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system type of the PersistentVolume, if any. It is `unknown` if
-                      the operator may not read the PersistentVolume.
+                    description: For internal use. File system type of the PersistentVolume, if any. It
+                      is `unknown` if the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
@@ -1148,14 +1151,16 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: Labels of the PVC, except for cluster-specific ones.
+                        description: For internal use. Labels of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: Annotations of the PVC, except for cluster-specific ones.
+                        description: For internal use. Annotations of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -1190,13 +1195,13 @@ spec:
                         description: True if the evidence is weak.
                         type: boolean
                   request:
-                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
-                      gives it to a PVC that it creates.
+                    description: For internal use. Storage that the backed-up PVC requests, for example
+                      1500Mi. A restore gives it to a PVC that it creates.
                     type: string
                     maxLength: 32
                   reclaimPolicy:
-                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
-                      set if the backup decides the policy.
+                    description: For internal use. Reclaim policy of the backed-up PersistentVolume. In
+                      a restore, it is set if the backup decides the policy.
                     type: string
                     enum:
                     - Delete
@@ -1276,8 +1281,8 @@ spec:
                 type: string
                 format: date-time
               outcome:
-                description: Result of the backup or restore. It is decided once, before the cleanup of
-                  temporary resources has finished.
+                description: For internal use. Result of the backup or restore. It is decided once, before
+                  the cleanup of temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -1337,8 +1342,9 @@ spec:
                     description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of consecutive failures. The operator backs off longer after each
-                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
+                description: For internal use. Number of consecutive failures. The operator backs off
+                  longer after each one. spec.retryLimit applies to the tries in status.intents, not to
+                  this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1376,7 +1382,8 @@ spec:
                     type: string
                     maxLength: 32768
                   time:
-                    description: The time up to which the durations of this delay are counted.
+                    description: For internal use. The time up to which the durations of this delay are
+                      counted.
                     type: string
                     format: date-time
                   needsPerson:
@@ -1388,25 +1395,26 @@ spec:
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: Seconds spent in the state Working, or in the state Queued at the same
-                      queue position.
+                    description: For internal use. Seconds spent in the state Working, or in the state
+                      Queued at the same queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: Seconds of work before the delay. The more work would be lost, the longer
-                      the operator waits before it gives up.
+                    description: For internal use. Seconds of work before the delay. The more work would
+                      be lost, the longer the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: Highest number of bytes that any attempt of the current transfer has processed.
-                  A new attempt counts as progress only after it exceeds this number.
+                description: For internal use. Highest number of bytes that any attempt of the current
+                  transfer has processed. A new attempt counts as progress only after it exceeds this
+                  number.
                 type: integer
                 format: int64
                 minimum: 0
               transferAttempt:
-                description: How many transfers were started.
+                description: For internal use. How many transfers were started.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1476,13 +1484,14 @@ spec:
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               imageProven:
-                description: ID of the temporary image that was verified to contain the backup's data.
+                description: For internal use. ID of the temporary image that was verified to contain
+                  the backup's data.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               requiredEncryption:
-                description: How the new volume must be encrypted, if the backup has the plaintext of
-                  an encrypted volume.
+                description: For internal use. How the new volume must be encrypted, if the backup has
+                  the plaintext of an encrypted volume.
                 type: string
                 maxLength: 1024
               lost:
@@ -1504,7 +1513,7 @@ spec:
                     format: int64
                     minimum: 0
                   lostBytes:
-                    description: Written only by version 0.6.0 and earlier. Use bytes.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1529,7 +1538,7 @@ spec:
                 - reason
                 properties:
                   backupID:
-                    description: ID of the backup.
+                    description: For internal use. ID of the backup.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
@@ -1544,14 +1553,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   site:
-                    description: Site that wrote the backup.
+                    description: For internal use. Site that wrote the backup.
                     type: string
                     maxLength: 63
                     x-kubernetes-validations:
                     - message: must be a short name of lower-case letters, digits and -, such as paris-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   snapshotTime:
-                    description: Time of the snapshot.
+                    description: For internal use. Time of the snapshot.
                     type: string
                     format: date-time
                   reason:
@@ -1584,9 +1593,9 @@ spec:
                           maxLength: 32768
                     maxItems: 16
                   history:
-                    description: The selected backup and those before it, from which a restore of several
-                      volumes chooses one run. Set only for a selector, in a dry run or with the mode
-                      Reserve.
+                    description: For internal use. The selected backup and those before it, from which
+                      a restore of several volumes chooses one run. Set only for a selector, in a dry
+                      run or with the mode Reserve.
                     type: array
                     items:
                       description: A usable backup, and the state of its run in the bank.
@@ -1807,8 +1816,8 @@ spec:
                           maxLength: 32768
                     maxItems: 16
                   run:
-                    description: 'The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset
-                      if the backup was made alone.'
+                    description: 'For internal use. The run that made the backup: POLICY/TIME, set/NAME
+                      or batch/ID. Unset if the backup was made alone.'
                     type: string
                     maxLength: 128
               different:
@@ -1857,7 +1866,7 @@ spec:
                     - Closed
                     - Stopped
                   time:
-                    description: When this stage began.
+                    description: For internal use. When this stage began.
                     type: string
                     format: date-time
                   oldVolume:
@@ -1870,22 +1879,22 @@ spec:
                     type: string
                     maxLength: 64
                   claimUID:
-                    description: UID of the old PVC.
+                    description: For internal use. UID of the old PVC.
                     type: string
                     maxLength: 64
                   claimFields:
-                    description: Owners, size and data source of the old PVC, as JSON. The new PVC gets
-                      them.
+                    description: For internal use. Owners, size and data source of the old PVC, as JSON.
+                      The new PVC gets them.
                     type: string
                     maxLength: 8192
                   statefulSet:
-                    description: The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet
-                      has been notified that the new PVC is bound.
+                    description: For internal use. The StatefulSet whose Pod used the old PVC. It is cleared
+                      once the StatefulSet has been notified that the new PVC is bound.
                     type: string
                     maxLength: 253
                   restartsPods:
-                    description: True if a Pod used the old PVC, and its controller is expected to create
-                      it again.
+                    description: For internal use. True if a Pod used the old PVC, and its controller
+                      is expected to create it again.
                     type: boolean
                   decision:
                     description: Whether the rollback is kept or reverted. Bound means that the PVC has
@@ -1905,18 +1914,18 @@ spec:
                     type: string
                     maxLength: 1500
                   lastProgressTime:
-                    description: When the replacement of the volume last made progress.
+                    description: For internal use. When the replacement of the volume last made progress.
                     type: string
                     format: date-time
                   capacityGiB:
-                    description: With the mode Reserve, the largest PVC that can bind to the reserved
-                      volume. It is 0 while that is extended.
+                    description: For internal use. With the mode Reserve, the largest PVC that can bind
+                      to the reserved volume. It is 0 while that is extended.
                     type: integer
                     format: int64
                     minimum: 0
               sizeGiB:
-                description: Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB
-                  or the size of the backup.
+                description: For internal use. Size of the new volume in GiB, if its PVC requires more
+                  than spec.target.sizeGiB or the size of the backup.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1944,8 +1953,9 @@ spec:
                     maxLength: 320
                     minLength: 1
                   stage:
-                    description: Waiting for the volume, Leased while it is written, Written, and then
-                      Taken. Returned means that the restore has left the volume to the standby.
+                    description: For internal use. Waiting for the volume, Leased while it is written,
+                      Written, and then Taken. Returned means that the restore has left the volume to
+                      the standby.
                     type: string
                     default: Waiting
                     enum:
@@ -1955,14 +1965,16 @@ spec:
                     - Taken
                     - Returned
                   tags:
-                    description: Tags of the backup. An update keeps them for a failover without the bank.
+                    description: For internal use. Tags of the backup. An update keeps them for a failover
+                      without the bank.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   backupName:
-                    description: Name of the backup, which an update keeps for the same purpose.
+                    description: For internal use. Name of the backup, which an update keeps for the same
+                      purpose.
                     type: string
                     maxLength: 1024
                   lease:
@@ -1980,18 +1992,18 @@ spec:
                     type: string
                     maxLength: 1024
                   started:
-                    description: True once a job may have written to the volume.
+                    description: For internal use. True once a job may have written to the volume.
                     type: boolean
                   hasBase:
-                    description: True if Cinder's record proves that the volume still had the previous
-                      backup when the job started.
+                    description: For internal use. True if Cinder's record proves that the volume still
+                      had the previous backup when the job started.
                     type: boolean
                   untouched:
-                    description: True if Cinder's record shows no foreign attachment since the last job
-                      started.
+                    description: For internal use. True if Cinder's record shows no foreign attachment
+                      since the last job started.
                     type: boolean
                   result:
-                    description: The result of the job. Unset if none was needed.
+                    description: For internal use. The result of the job. Unset if none was needed.
                     type: object
                     required:
                     - comparedAll
@@ -2006,7 +2018,7 @@ spec:
                         format: int64
                         minimum: 0
                       stamp:
-                        description: Digest of the versions of the volume's Ceph objects.
+                        description: For internal use. Digest of the versions of the volume's Ceph objects.
                         type: string
                         maxLength: 1024
               deltaFrom:
@@ -2016,12 +2028,13 @@ spec:
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               deltaUsesSnapshot:
-                description: True if the clone is made from a temporary snapshot of that volume. The snapshot
-                  may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
+                description: For internal use. True if the clone is made from a temporary snapshot of
+                  that volume. The snapshot may outlast the phase Completed; the condition CleanedUp shows
+                  when it is deleted.
                 type: boolean
               drill:
-                description: Written only by version 0.6.0 and earlier. Use status.transport, status.different
-                  and the condition Verified.
+                description: For internal use. Written only by version 0.6.0 and earlier. Use status.transport,
+                  status.different and the condition Verified.
                 type: object
                 required:
                 - transport

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c4634861730fe7a6
+    cinderbank.io/schema-hash: a5241b3d16097dfa
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -385,7 +385,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               project:
-                description: ID, region and Keystone of the OpenStack project of the volumes.
+                description: For internal use. ID, region and Keystone of the OpenStack project of the
+                  volumes.
                 type: string
                 maxLength: 1024
               volumeCount:
@@ -422,8 +423,8 @@ spec:
                       type: string
                       maxLength: 1024
                     originID:
-                      description: ID of the first volume in its lineage. Rollbacks and restores keep
-                        it.
+                      description: For internal use. ID of the first volume in its lineage. Rollbacks
+                        and restores keep it.
                       type: string
                       maxLength: 1024
                     name:
@@ -431,8 +432,8 @@ spec:
                       type: string
                       maxLength: 1024
                     sourceProperties:
-                      description: What a failover without the bank uses if the VolumeRestore of the last
-                        update was deleted.
+                      description: For internal use. What a failover without the bank uses if the VolumeRestore
+                        of the last update was deleted.
                       type: object
                       properties:
                         volumeType:
@@ -490,11 +491,13 @@ spec:
                       type: string
                       maxLength: 1024
                     requestedType:
-                      description: The volume type that was requested. Unset for the cloud's default.
+                      description: For internal use. The volume type that was requested. Unset for the
+                        cloud's default.
                       type: string
                       maxLength: 1024
                     requestedZone:
-                      description: The availability zone that was requested. Unset for the cloud's default.
+                      description: For internal use. The availability zone that was requested. Unset for
+                        the cloud's default.
                       type: string
                       maxLength: 1024
                     deltaFrom:
@@ -543,32 +546,33 @@ spec:
                           type: string
                           maxLength: 1024
                         contentHash:
-                          description: Identifies the data of the backup.
+                          description: For internal use. Identifies the data of the backup.
                           type: string
                           maxLength: 1024
                         sizeGiB:
-                          description: Size of the volume after the write.
+                          description: For internal use. Size of the volume after the write.
                           type: integer
                           format: int64
                           minimum: 0
                         transport:
-                          description: The transport that wrote it.
+                          description: For internal use. The transport that wrote it.
                           type: string
                           enum:
                           - Ceph
                           - Device
                         updatedAt:
-                          description: Cinder's updated_at after the write. Empty if a foreign attachment
-                            cannot be ruled out.
+                          description: For internal use. Cinder's updated_at after the write. Empty if
+                            a foreign attachment cannot be ruled out.
                           type: string
                           maxLength: 1024
                         stamp:
-                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          description: For internal use. Digest of the versions of the volume's Ceph objects
+                            after the write.
                           type: string
                           maxLength: 1024
                         restore:
-                          description: The VolumeRestore of the update. Its status describes the backup
-                            if the bank is lost.
+                          description: For internal use. The VolumeRestore of the update. Its status describes
+                            the backup if the bank is lost.
                           type: string
                           maxLength: 1024
                     target:
@@ -595,8 +599,8 @@ spec:
                           type: string
                           maxLength: 1024
                     content:
-                      description: The backup that was last written to the volume. Unset if that write
-                        was interrupted.
+                      description: For internal use. The backup that was last written to the volume. Unset
+                        if that write was interrupted.
                       type: object
                       required:
                       - backupID
@@ -622,42 +626,44 @@ spec:
                           type: string
                           maxLength: 1024
                         contentHash:
-                          description: Identifies the data of the backup.
+                          description: For internal use. Identifies the data of the backup.
                           type: string
                           maxLength: 1024
                         sizeGiB:
-                          description: Size of the volume after the write.
+                          description: For internal use. Size of the volume after the write.
                           type: integer
                           format: int64
                           minimum: 0
                         transport:
-                          description: The transport that wrote it.
+                          description: For internal use. The transport that wrote it.
                           type: string
                           enum:
                           - Ceph
                           - Device
                         updatedAt:
-                          description: Cinder's updated_at after the write. Empty if a foreign attachment
-                            cannot be ruled out.
+                          description: For internal use. Cinder's updated_at after the write. Empty if
+                            a foreign attachment cannot be ruled out.
                           type: string
                           maxLength: 1024
                         stamp:
-                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          description: For internal use. Digest of the versions of the volume's Ceph objects
+                            after the write.
                           type: string
                           maxLength: 1024
                         restore:
-                          description: The VolumeRestore of the update. Its status describes the backup
-                            if the bank is lost.
+                          description: For internal use. The VolumeRestore of the update. Its status describes
+                            the backup if the bank is lost.
                           type: string
                           maxLength: 1024
                     snapshotID:
-                      description: The snapshot that preserves the recovery point during an update.
+                      description: For internal use. The snapshot that preserves the recovery point during
+                        an update.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     busySinceTime:
-                      description: Since when Cinder has been creating or extending the volume, or creating
-                        or deleting a snapshot of it.
+                      description: For internal use. Since when Cinder has been creating or extending
+                        the volume, or creating or deleting a snapshot of it.
                       type: string
                       format: date-time
                     update:
@@ -665,7 +671,7 @@ spec:
                       type: string
                       maxLength: 1024
                     lease:
-                      description: The VolumeRestore that may write the volume.
+                      description: For internal use. The VolumeRestore that may write the volume.
                       type: object
                       required:
                       - restore
@@ -731,12 +737,12 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         asIs:
-                          description: True if it was taken without the bank. The other volumes of its
-                            run then stay at that run.
+                          description: For internal use. True if it was taken without the bank. The other
+                            volumes of its run then stay at that run.
                           type: boolean
                         releaseTime:
-                          description: Set while the volume's snapshot is being deleted. The VolumeRestore
-                            waits for that, at most until this time.
+                          description: For internal use. Set while the volume's snapshot is being deleted.
+                            The VolumeRestore waits for that, at most until this time.
                           type: string
                           format: date-time
                     hold:
@@ -802,7 +808,7 @@ spec:
                           type: string
                           format: date-time
                     failures:
-                      description: Number of consecutive failures.
+                      description: For internal use. Number of consecutive failures.
                       type: integer
                       format: int64
                       minimum: 0
@@ -831,10 +837,11 @@ spec:
                         filled.
                       type: boolean
                     supportsSnapshots:
-                      description: True once the storage backend has created a snapshot of the volume.
+                      description: For internal use. True once the storage backend has created a snapshot
+                        of the volume.
                       type: boolean
                     obsoleteVolumeIDs:
-                      description: Former standby volumes that are being deleted.
+                      description: For internal use. Former standby volumes that are being deleted.
                       type: array
                       items:
                         type: string

@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 81f4f708406a16ff
+    cinderbank.io/schema-hash: 7da330bd51dc21ef
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1158,8 +1158,8 @@ spec:
                 type: string
                 maxLength: 64
               selection:
-                description: Set while a ClusterBackupBank provides this bank and selects the namespace.
-                  Without it, nothing is deleted from such a bank.
+                description: For internal use. Set while a ClusterBackupBank provides this bank and selects
+                  the namespace. Without it, nothing is deleted from such a bank.
                 type: object
                 required:
                 - sinceTime
@@ -1203,16 +1203,16 @@ spec:
                       one sees only its own backups.
                     type: boolean
                   namespaceUid:
-                    description: UID of this Namespace.
+                    description: For internal use. UID of this Namespace.
                     type: string
                     maxLength: 1024
                   createdTime:
-                    description: When this Namespace was created.
+                    description: For internal use. When this Namespace was created.
                     type: string
                     format: date-time
                   successions:
-                    description: The last change of the owner at each site. The backups from before it
-                      are hidden.
+                    description: For internal use. The last change of the owner at each site. The backups
+                      from before it are hidden.
                     type: array
                     items:
                       description: A change of the owner of the namespace's name.
@@ -1240,8 +1240,8 @@ spec:
                           type: boolean
                     maxItems: 4096
                   laterOwners:
-                    description: UIDs of the Namespaces that got this name later, at another site. Their
-                      backups are hidden.
+                    description: For internal use. UIDs of the Namespaces that got this name later, at
+                      another site. Their backups are hidden.
                     type: array
                     items:
                       type: string
@@ -1262,7 +1262,7 @@ spec:
                   maxLength: 64
                 maxItems: 16
               formatVersion:
-                description: Version of the bank's format, for example 1.
+                description: For internal use. Version of the bank's format, for example 1.
                 type: integer
                 format: int64
                 minimum: 0
@@ -1358,7 +1358,7 @@ spec:
                     type: string
                     format: date-time
                   backups:
-                    description: Number of backups that the bank had then.
+                    description: For internal use. Number of backups that the bank had then.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1412,8 +1412,8 @@ spec:
                     maxLength: 32
                     pattern: ^[0-9a-f]{32}$
                   removedKeyIDs:
-                    description: IDs of keys that were in the Secret when they were removed from the bank.
-                      They are never used again, whatever the bucket contains.
+                    description: For internal use. IDs of keys that were in the Secret when they were
+                      removed from the bank. They are never used again, whatever the bucket contains.
                     type: array
                     items:
                       type: string
@@ -1437,7 +1437,8 @@ spec:
                     type: string
                     format: date-time
                   freedObjects:
-                    description: Number of objects that the last garbage collection deleted.
+                    description: For internal use. Number of objects that the last garbage collection
+                      deleted.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1492,7 +1493,8 @@ spec:
                 type: object
                 properties:
                   observedGeneration:
-                    description: The metadata.generation whose spec.catalog the last sync used.
+                    description: For internal use. The metadata.generation whose spec.catalog the last
+                      sync used.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1501,16 +1503,16 @@ spec:
                     type: string
                     format: date-time
                   lastTryTime:
-                    description: When a sync was last tried, successfully or not.
+                    description: For internal use. When a sync was last tried, successfully or not.
                     type: string
                     format: date-time
                   backups:
-                    description: Number of backups in the bank that match the selector.
+                    description: For internal use. Number of backups in the bank that match the selector.
                     type: integer
                     format: int64
                     minimum: 0
                   recoveryPoints:
-                    description: Number of these backups that have a RecoveryPoint.
+                    description: For internal use. Number of these backups that have a RecoveryPoint.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1520,7 +1522,8 @@ spec:
                     format: int64
                     minimum: 0
                   volumes:
-                    description: Number of volumes that these backups belong to, counted up to 20000.
+                    description: For internal use. Number of volumes that these backups belong to, counted
+                      up to 20000.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1531,8 +1534,8 @@ spec:
                     format: int64
                     minimum: 0
                   pending:
-                    description: Number of RecoveryPoints that are still to be created or deleted; the
-                      sync continues.
+                    description: For internal use. Number of RecoveryPoints that are still to be created
+                      or deleted; the sync continues.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1558,8 +1561,9 @@ spec:
                     type: string
                     maxLength: 1024
                   observedRequest:
-                    description: The annotation cinderbank.io/sync-request when the last sync began; empty
-                      if there was none. A new value of the annotation starts a sync at once.
+                    description: For internal use. The annotation cinderbank.io/sync-request when the
+                      last sync began; empty if there was none. A new value of the annotation starts a
+                      sync at once.
                     type: string
                     maxLength: 64
               copies:
@@ -1598,8 +1602,8 @@ spec:
                     type: string
                     format: date-time
                   lastDeselectedTime:
-                    description: When a ClusterBackupBank was last seen not to select the namespace. No
-                      copy expires for 7 days after that.
+                    description: For internal use. When a ClusterBackupBank was last seen not to select
+                      the namespace. No copy expires for 7 days after that.
                     type: string
                     format: date-time
                   reason:
@@ -1684,7 +1688,7 @@ spec:
                           type: string
                           format: date-time
                         ownBankOnly:
-                          description: No longer set.
+                          description: For internal use. No longer set.
                           type: boolean
                         hasEarlierBackups:
                           description: True if its volume has no backup and was not restored, but an earlier
@@ -1756,7 +1760,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 03ce1302ea9d9fa0
+    cinderbank.io/schema-hash: 61bc92d7d6ae66d8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2096,8 +2100,8 @@ spec:
                 format: int64
                 minimum: 0
               attempts:
-                description: Number of attempts. A new attempt starts after an outage or a restart of
-                  the operator.
+                description: For internal use. Number of attempts. A new attempt starts after an outage
+                  or a restart of the operator.
                 type: integer
                 format: int64
                 minimum: 0
@@ -2166,7 +2170,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 635eebffabf888c6
+    cinderbank.io/schema-hash: 48fe22612e083412
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3292,18 +3296,18 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               secretsNamespace:
-                description: The operator's namespace, from which the Secrets are read.
+                description: For internal use. The operator's namespace, from which the Secrets are read.
                 type: string
                 maxLength: 1024
               maxConcurrentTransfers:
-                description: The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the
-                  duration of a recovery from it.
+                description: For internal use. The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The
+                  CLI estimates the duration of a recovery from it.
                 type: integer
                 format: int64
                 minimum: 0
               cloudRequestsPerSecond:
-                description: The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the
-                  same estimate.
+                description: For internal use. The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded
+                  down, for the same estimate.
                 type: integer
                 format: int64
                 minimum: 0
@@ -3358,7 +3362,8 @@ spec:
                     format: int64
                     minimum: 0
                   ownBankOnly:
-                    description: 'Always 0: only backups in the cluster''s bank protect a PVC.'
+                    description: 'For internal use. Always 0: only backups in the cluster''s bank protect
+                      a PVC.'
                     type: integer
                     format: int64
                     minimum: 0
@@ -3394,7 +3399,7 @@ spec:
                       type: boolean
                 maxItems: 50
               ownBankOnly:
-                description: No longer set.
+                description: For internal use. No longer set.
                 type: array
                 items:
                   description: A PVC that is not protected.
@@ -3529,7 +3534,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: de894679703b460a
+    cinderbank.io/schema-hash: 40d51fe52d27ac68
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3772,9 +3777,9 @@ spec:
                 type: string
                 maxLength: 317
               lineage:
-                description: 'Volume metadata that records the origin of the volume: the restore that
-                  created it, the original volume that it descends from (cinderbank.io/origin), and the
-                  PVC that it was created for.'
+                description: 'For internal use. Volume metadata that records the origin of the volume:
+                  the restore that created it, the original volume that it descends from (cinderbank.io/origin),
+                  and the PVC that it was created for.'
                 type: object
                 additionalProperties:
                   type: string
@@ -4106,7 +4111,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 634997acf6cc717a
+    cinderbank.io/schema-hash: a97fcf4673b8a129
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5326,7 +5331,7 @@ spec:
                 type: string
                 format: date-time
               resumeTime:
-                description: When the last suspension of the namespace ended.
+                description: For internal use. When the last suspension of the namespace ended.
                 type: string
                 format: date-time
               missedRuns:
@@ -5358,18 +5363,19 @@ spec:
                     type: string
                     maxLength: 256
                   repeat:
-                    description: True if the run only retries failed backups.
+                    description: For internal use. True if the run only retries failed backups.
                     type: boolean
               scheduledUntil:
-                description: All scheduled times up to this one were run, missed or suspended.
+                description: For internal use. All scheduled times up to this one were run, missed or
+                  suspended.
                 type: string
                 format: date-time
               observedSchedule:
-                description: The schedule and time zone that scheduledUntil refers to.
+                description: For internal use. The schedule and time zone that scheduledUntil refers to.
                 type: string
                 maxLength: 256
               lastRepeatTime:
-                description: When the failed backups of the last run were last retried.
+                description: For internal use. When the failed backups of the last run were last retried.
                 type: string
                 format: date-time
               nextRepeatTime:
@@ -5416,13 +5422,14 @@ spec:
                       type: string
                       format: date-time
                     createdTime:
-                      description: When the volume was created; only set if it has no good backup.
+                      description: For internal use. When the volume was created; only set if it has no
+                        good backup.
                       type: string
                       format: date-time
                 maxItems: 20
               selectedVolumeIDs:
-                description: IDs of all selected volumes. Set only if status.volumes does not list them
-                  all.
+                description: For internal use. IDs of all selected volumes. Set only if status.volumes
+                  does not list them all.
                 type: array
                 items:
                   type: string
@@ -5468,13 +5475,14 @@ spec:
                       type: string
                       format: date-time
                     createdTime:
-                      description: When the volume was created; only set if it has no good backup.
+                      description: For internal use. When the volume was created; only set if it has no
+                        good backup.
                       type: string
                       format: date-time
                 maxItems: 20
               releasedVolumeIDs:
-                description: Volumes that were deliberately removed from the selection by exclude, a change
-                  of the selector, or a restore.
+                description: For internal use. Volumes that were deliberately removed from the selection
+                  by exclude, a change of the selector, or a restore.
                 type: array
                 items:
                   type: string
@@ -5482,8 +5490,8 @@ spec:
                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                 maxItems: 10000
               observedSelector:
-                description: Digest of spec.selector without exclude, which the operator uses to detect
-                  changes.
+                description: For internal use. Digest of spec.selector without exclude, which the operator
+                  uses to detect changes.
                 type: string
                 maxLength: 64
               retention:
@@ -5541,12 +5549,12 @@ spec:
                           maxItems: 10
                     maxItems: 20
                   going:
-                    description: Written only by version 0.6.0 and earlier. Use toDelete.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use toDelete.
                     type: integer
                     format: int64
                     minimum: 0
                   deletedInRun:
-                    description: Written only by version 0.6.0 and earlier. Use status.deletedInRun.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use status.deletedInRun.
                     type: integer
                     format: int64
                     minimum: 0
@@ -5640,7 +5648,8 @@ spec:
                           type: string
                           format: date-time
                         createdTime:
-                          description: When the volume was created; only set if it has no good backup.
+                          description: For internal use. When the volume was created; only set if it has
+                            no good backup.
                           type: string
                           format: date-time
                     maxItems: 20
@@ -5664,8 +5673,8 @@ spec:
                       maxLength: 255
                     maxItems: 20
               verify:
-                description: Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime
-                  of the BackupBank.
+                description: For internal use. Written only by version 0.6.0 and earlier, for spec.verify.
+                  Use status.nextCheckTime of the BackupBank.
                 type: object
                 properties:
                   nextRunTime:
@@ -5714,7 +5723,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a4d87ff21b26dd3b
+    cinderbank.io/schema-hash: 14d972446a106c38
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6766,17 +6775,18 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: ID, region and Keystone of the OpenStack project that contains the temporary
-                  resources.
+                description: For internal use. ID, region and Keystone of the OpenStack project that contains
+                  the temporary resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Human-readable description of the cloud, project and region. The wording
-                  may change in any release.
+                description: For internal use. Human-readable description of the cloud, project and region.
+                  The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
-                description: The project of the cluster's nodes, if a volume is moved there to be attached.
+                description: For internal use. The project of the cluster's nodes, if a volume is moved
+                  there to be attached.
                 type: string
                 maxLength: 1024
               source:
@@ -6801,26 +6811,26 @@ spec:
                     format: int64
                     minimum: 0
                   description:
-                    description: Description of the volume.
+                    description: For internal use. Description of the volume.
                     type: string
                     maxLength: 32768
                   volumeType:
-                    description: Volume type, for example ssd.
+                    description: For internal use. Volume type, for example ssd.
                     type: string
                     maxLength: 1024
                   availabilityZone:
-                    description: Availability zone, for example nova.
+                    description: For internal use. Availability zone, for example nova.
                     type: string
                     maxLength: 1024
                   bootable:
-                    description: True if a server can boot from the volume.
+                    description: For internal use. True if a server can boot from the volume.
                     type: boolean
                   encrypted:
-                    description: True if Cinder encrypts the volume.
+                    description: For internal use. True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. For a restore it is set only if the key
-                      is stored in the bank with the backup.
+                    description: For internal use. How the volume is encrypted. For a restore it is set
+                      only if the key is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -6850,35 +6860,37 @@ spec:
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
                   status:
-                    description: Cinder's status of the volume at that time, for example in-use.
+                    description: For internal use. Cinder's status of the volume at that time, for example
+                      in-use.
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: ID of the snapshot that the volume was created from, if any.
+                    description: For internal use. ID of the snapshot that the volume was created from,
+                      if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                   createdTime:
-                    description: When the volume was created.
+                    description: For internal use. When the volume was created.
                     type: string
                     format: date-time
                   metadata:
-                    description: Metadata of the volume. It is stored in the backup.
+                    description: For internal use. Metadata of the volume. It is stored in the backup.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   imageMetadata:
-                    description: Properties of the image that the volume was created from. They are needed
-                      to boot from it.
+                    description: For internal use. Properties of the image that the volume was created
+                      from. They are needed to boot from it.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: IDs of the servers that the volume was attached to.
+                    description: For internal use. IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -6908,14 +6920,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: StorageClass of the PVC. Empty if it has none.
+                    description: For internal use. StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Access modes of the PVC.
+                    description: For internal use. Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -6926,15 +6938,15 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: 'Volume mode of the PVC: Filesystem or Block.'
+                    description: 'For internal use. Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system type of the PersistentVolume, if any. It is `unknown` if
-                      the operator may not read the PersistentVolume.
+                    description: For internal use. File system type of the PersistentVolume, if any. It
+                      is `unknown` if the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
@@ -6943,14 +6955,16 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: Labels of the PVC, except for cluster-specific ones.
+                        description: For internal use. Labels of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: Annotations of the PVC, except for cluster-specific ones.
+                        description: For internal use. Annotations of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -6985,13 +6999,13 @@ spec:
                         description: True if the evidence is weak.
                         type: boolean
                   request:
-                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
-                      gives it to a PVC that it creates.
+                    description: For internal use. Storage that the backed-up PVC requests, for example
+                      1500Mi. A restore gives it to a PVC that it creates.
                     type: string
                     maxLength: 32
                   reclaimPolicy:
-                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
-                      set if the backup decides the policy.
+                    description: For internal use. Reclaim policy of the backed-up PersistentVolume. In
+                      a restore, it is set if the backup decides the policy.
                     type: string
                     enum:
                     - Delete
@@ -7071,8 +7085,8 @@ spec:
                 type: string
                 format: date-time
               outcome:
-                description: Result of the backup or restore. It is decided once, before the cleanup of
-                  temporary resources has finished.
+                description: For internal use. Result of the backup or restore. It is decided once, before
+                  the cleanup of temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -7132,8 +7146,9 @@ spec:
                     description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of consecutive failures. The operator backs off longer after each
-                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
+                description: For internal use. Number of consecutive failures. The operator backs off
+                  longer after each one. spec.retryLimit applies to the tries in status.intents, not to
+                  this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -7171,7 +7186,8 @@ spec:
                     type: string
                     maxLength: 32768
                   time:
-                    description: The time up to which the durations of this delay are counted.
+                    description: For internal use. The time up to which the durations of this delay are
+                      counted.
                     type: string
                     format: date-time
                   needsPerson:
@@ -7183,25 +7199,26 @@ spec:
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: Seconds spent in the state Working, or in the state Queued at the same
-                      queue position.
+                    description: For internal use. Seconds spent in the state Working, or in the state
+                      Queued at the same queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: Seconds of work before the delay. The more work would be lost, the longer
-                      the operator waits before it gives up.
+                    description: For internal use. Seconds of work before the delay. The more work would
+                      be lost, the longer the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: Highest number of bytes that any attempt of the current transfer has processed.
-                  A new attempt counts as progress only after it exceeds this number.
+                description: For internal use. Highest number of bytes that any attempt of the current
+                  transfer has processed. A new attempt counts as progress only after it exceeds this
+                  number.
                 type: integer
                 format: int64
                 minimum: 0
               transferAttempt:
-                description: How many transfers were started.
+                description: For internal use. How many transfers were started.
                 type: integer
                 format: int64
                 minimum: 0
@@ -7324,25 +7341,25 @@ spec:
                     - Following
                     - Done
                   deadline:
-                    description: When the leader stops waiting in this stage.
+                    description: For internal use. When the leader stops waiting in this stage.
                     type: string
                     format: date-time
                   leader:
-                    description: Backup ID of the leader, which is the member that runs the hooks and
-                      coordinates the set.
+                    description: For internal use. Backup ID of the leader, which is the member that runs
+                      the hooks and coordinates the set.
                     type: string
                     maxLength: 26
                     pattern: ^[0-9A-Z]*$
                   members:
-                    description: Backup IDs of the members. Set only on the leader.
+                    description: For internal use. Backup IDs of the members. Set only on the leader.
                     type: array
                     items:
                       type: string
                       maxLength: 26
                     maxItems: 64
                   taken:
-                    description: The members whose snapshots were available before the thaw was requested.
-                      Only the leader lists others.
+                    description: For internal use. The members whose snapshots were available before the
+                      thaw was requested. Only the leader lists others.
                     type: array
                     items:
                       type: string
@@ -7373,13 +7390,13 @@ spec:
                           maxLength: 1024
                     maxItems: 128
                   hooksDone:
-                    description: Number of hooks whose `before` command has finished. Set only on the
-                      leader.
+                    description: For internal use. Number of hooks whose `before` command has finished.
+                      Set only on the leader.
                     type: integer
                     format: int64
                     minimum: 0
                   together:
-                    description: True if all members took their snapshots together.
+                    description: For internal use. True if all members took their snapshots together.
                     type: boolean
                   problem:
                     description: Why the snapshot was not taken as requested.
@@ -7397,7 +7414,7 @@ spec:
                         type: string
                         maxLength: 1024
                       fatal:
-                        description: True if the backup fails because of it.
+                        description: For internal use. True if the backup fails because of it.
                         type: boolean
                   waitingFor:
                     description: The hook and Pod that the leader is waiting for, and why. Set only on
@@ -7405,22 +7422,22 @@ spec:
                     type: string
                     maxLength: 1024
                   silentSinceTime:
-                    description: The time since which a Pod has been unable to run its hook. Set only
-                      on the leader.
+                    description: For internal use. The time since which a Pod has been unable to run its
+                      hook. Set only on the leader.
                     type: string
                     format: date-time
               sourceTags:
-                description: Tags that the operator adds to the backup. They record the server of the
-                  volume, its PVC in another namespace, or that the PVC named in the volume's metadata
-                  does not use the volume any more.
+                description: For internal use. Tags that the operator adds to the backup. They record
+                  the server of the volume, its PVC in another namespace, or that the PVC named in the
+                  volume's metadata does not use the volume any more.
                 type: object
                 additionalProperties:
                   type: string
                   maxLength: 255
                 maxProperties: 16
               serverDescription:
-                description: Description of the server in the format of spec.server, as JSON text. Set
-                  if the volume is the only volume of a server.
+                description: For internal use. Description of the server in the format of spec.server,
+                  as JSON text. Set if the volume is the only volume of a server.
                 type: string
                 maxLength: 262144
               missedChange:
@@ -7444,7 +7461,7 @@ spec:
                   Retain and then back to Delete.
                 type: boolean
               copies:
-                description: The copies that version 0.6.0 or earlier has made for spec.copies.
+                description: For internal use. The copies that version 0.6.0 or earlier has made for spec.copies.
                 type: array
                 items:
                   description: One copy of the backup in another bank.
@@ -7623,7 +7640,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6967f91f65fc57e6
+    cinderbank.io/schema-hash: 20de3cc21f1a6da1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -8586,17 +8603,18 @@ spec:
                 - message: must be a short name of lower-case letters, digits and -, such as paris-1
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               project:
-                description: ID, region and Keystone of the OpenStack project that contains the temporary
-                  resources.
+                description: For internal use. ID, region and Keystone of the OpenStack project that contains
+                  the temporary resources.
                 type: string
                 maxLength: 1024
               cloud:
-                description: Human-readable description of the cloud, project and region. The wording
-                  may change in any release.
+                description: For internal use. Human-readable description of the cloud, project and region.
+                  The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
-                description: The project of the cluster's nodes, if a volume is moved there to be attached.
+                description: For internal use. The project of the cluster's nodes, if a volume is moved
+                  there to be attached.
                 type: string
                 maxLength: 1024
               source:
@@ -8621,26 +8639,26 @@ spec:
                     format: int64
                     minimum: 0
                   description:
-                    description: Description of the volume.
+                    description: For internal use. Description of the volume.
                     type: string
                     maxLength: 32768
                   volumeType:
-                    description: Volume type, for example ssd.
+                    description: For internal use. Volume type, for example ssd.
                     type: string
                     maxLength: 1024
                   availabilityZone:
-                    description: Availability zone, for example nova.
+                    description: For internal use. Availability zone, for example nova.
                     type: string
                     maxLength: 1024
                   bootable:
-                    description: True if a server can boot from the volume.
+                    description: For internal use. True if a server can boot from the volume.
                     type: boolean
                   encrypted:
-                    description: True if Cinder encrypts the volume.
+                    description: For internal use. True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. For a restore it is set only if the key
-                      is stored in the bank with the backup.
+                    description: For internal use. How the volume is encrypted. For a restore it is set
+                      only if the key is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -8670,35 +8688,37 @@ spec:
                         maxLength: 64
                         pattern: ^[A-Za-z0-9-]*$
                   status:
-                    description: Cinder's status of the volume at that time, for example in-use.
+                    description: For internal use. Cinder's status of the volume at that time, for example
+                      in-use.
                     type: string
                     maxLength: 1024
                   snapshotID:
-                    description: ID of the snapshot that the volume was created from, if any.
+                    description: For internal use. ID of the snapshot that the volume was created from,
+                      if any.
                     type: string
                     maxLength: 64
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                   createdTime:
-                    description: When the volume was created.
+                    description: For internal use. When the volume was created.
                     type: string
                     format: date-time
                   metadata:
-                    description: Metadata of the volume. It is stored in the backup.
+                    description: For internal use. Metadata of the volume. It is stored in the backup.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   imageMetadata:
-                    description: Properties of the image that the volume was created from. They are needed
-                      to boot from it.
+                    description: For internal use. Properties of the image that the volume was created
+                      from. They are needed to boot from it.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   serverIDs:
-                    description: IDs of the servers that the volume was attached to.
+                    description: For internal use. IDs of the servers that the volume was attached to.
                     type: array
                     items:
                       type: string
@@ -8728,14 +8748,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   storageClassName:
-                    description: StorageClass of the PVC. Empty if it has none.
+                    description: For internal use. StorageClass of the PVC. Empty if it has none.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
                     - message: must be the name of a StorageClass, or empty for none
                       rule: self.matches(r'^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$')
                   accessModes:
-                    description: Access modes of the PVC.
+                    description: For internal use. Access modes of the PVC.
                     type: array
                     items:
                       type: string
@@ -8746,15 +8766,15 @@ spec:
                       - ReadWriteOncePod
                     maxItems: 4
                   volumeMode:
-                    description: 'Volume mode of the PVC: Filesystem or Block.'
+                    description: 'For internal use. Volume mode of the PVC: Filesystem or Block.'
                     type: string
                     default: Filesystem
                     enum:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system type of the PersistentVolume, if any. It is `unknown` if
-                      the operator may not read the PersistentVolume.
+                    description: For internal use. File system type of the PersistentVolume, if any. It
+                      is `unknown` if the operator may not read the PersistentVolume.
                     type: string
                     maxLength: 32
                   metadata:
@@ -8763,14 +8783,16 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: Labels of the PVC, except for cluster-specific ones.
+                        description: For internal use. Labels of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
                           maxLength: 65536
                         maxProperties: 1024
                       annotations:
-                        description: Annotations of the PVC, except for cluster-specific ones.
+                        description: For internal use. Annotations of the PVC, except for cluster-specific
+                          ones.
                         type: object
                         additionalProperties:
                           type: string
@@ -8805,13 +8827,13 @@ spec:
                         description: True if the evidence is weak.
                         type: boolean
                   request:
-                    description: Storage that the backed-up PVC requests, for example 1500Mi. A restore
-                      gives it to a PVC that it creates.
+                    description: For internal use. Storage that the backed-up PVC requests, for example
+                      1500Mi. A restore gives it to a PVC that it creates.
                     type: string
                     maxLength: 32
                   reclaimPolicy:
-                    description: Reclaim policy of the backed-up PersistentVolume. In a restore, it is
-                      set if the backup decides the policy.
+                    description: For internal use. Reclaim policy of the backed-up PersistentVolume. In
+                      a restore, it is set if the backup decides the policy.
                     type: string
                     enum:
                     - Delete
@@ -8891,8 +8913,8 @@ spec:
                 type: string
                 format: date-time
               outcome:
-                description: Result of the backup or restore. It is decided once, before the cleanup of
-                  temporary resources has finished.
+                description: For internal use. Result of the backup or restore. It is decided once, before
+                  the cleanup of temporary resources has finished.
                 type: object
                 required:
                 - phase
@@ -8952,8 +8974,9 @@ spec:
                     description: True if the operator retries automatically.
                     type: boolean
               failures:
-                description: Number of consecutive failures. The operator backs off longer after each
-                  one. spec.retryLimit applies to the tries in status.intents, not to this number.
+                description: For internal use. Number of consecutive failures. The operator backs off
+                  longer after each one. spec.retryLimit applies to the tries in status.intents, not to
+                  this number.
                 type: integer
                 format: int64
                 minimum: 0
@@ -8991,7 +9014,8 @@ spec:
                     type: string
                     maxLength: 32768
                   time:
-                    description: The time up to which the durations of this delay are counted.
+                    description: For internal use. The time up to which the durations of this delay are
+                      counted.
                     type: string
                     format: date-time
                   needsPerson:
@@ -9003,25 +9027,26 @@ spec:
                     format: int64
                     minimum: 0
                   pausedSeconds:
-                    description: Seconds spent in the state Working, or in the state Queued at the same
-                      queue position.
+                    description: For internal use. Seconds spent in the state Working, or in the state
+                      Queued at the same queue position.
                     type: integer
                     format: int64
                     minimum: 0
                   workedSeconds:
-                    description: Seconds of work before the delay. The more work would be lost, the longer
-                      the operator waits before it gives up.
+                    description: For internal use. Seconds of work before the delay. The more work would
+                      be lost, the longer the operator waits before it gives up.
                     type: integer
                     format: int64
                     minimum: 0
               furthestBytes:
-                description: Highest number of bytes that any attempt of the current transfer has processed.
-                  A new attempt counts as progress only after it exceeds this number.
+                description: For internal use. Highest number of bytes that any attempt of the current
+                  transfer has processed. A new attempt counts as progress only after it exceeds this
+                  number.
                 type: integer
                 format: int64
                 minimum: 0
               transferAttempt:
-                description: How many transfers were started.
+                description: For internal use. How many transfers were started.
                 type: integer
                 format: int64
                 minimum: 0
@@ -9091,13 +9116,14 @@ spec:
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               imageProven:
-                description: ID of the temporary image that was verified to contain the backup's data.
+                description: For internal use. ID of the temporary image that was verified to contain
+                  the backup's data.
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               requiredEncryption:
-                description: How the new volume must be encrypted, if the backup has the plaintext of
-                  an encrypted volume.
+                description: For internal use. How the new volume must be encrypted, if the backup has
+                  the plaintext of an encrypted volume.
                 type: string
                 maxLength: 1024
               lost:
@@ -9119,7 +9145,7 @@ spec:
                     format: int64
                     minimum: 0
                   lostBytes:
-                    description: Written only by version 0.6.0 and earlier. Use bytes.
+                    description: For internal use. Written only by version 0.6.0 and earlier. Use bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -9144,7 +9170,7 @@ spec:
                 - reason
                 properties:
                   backupID:
-                    description: ID of the backup.
+                    description: For internal use. ID of the backup.
                     type: string
                     maxLength: 26
                     x-kubernetes-validations:
@@ -9159,14 +9185,14 @@ spec:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   site:
-                    description: Site that wrote the backup.
+                    description: For internal use. Site that wrote the backup.
                     type: string
                     maxLength: 63
                     x-kubernetes-validations:
                     - message: must be a short name of lower-case letters, digits and -, such as paris-1
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                   snapshotTime:
-                    description: Time of the snapshot.
+                    description: For internal use. Time of the snapshot.
                     type: string
                     format: date-time
                   reason:
@@ -9199,9 +9225,9 @@ spec:
                           maxLength: 32768
                     maxItems: 16
                   history:
-                    description: The selected backup and those before it, from which a restore of several
-                      volumes chooses one run. Set only for a selector, in a dry run or with the mode
-                      Reserve.
+                    description: For internal use. The selected backup and those before it, from which
+                      a restore of several volumes chooses one run. Set only for a selector, in a dry
+                      run or with the mode Reserve.
                     type: array
                     items:
                       description: A usable backup, and the state of its run in the bank.
@@ -9422,8 +9448,8 @@ spec:
                           maxLength: 32768
                     maxItems: 16
                   run:
-                    description: 'The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset
-                      if the backup was made alone.'
+                    description: 'For internal use. The run that made the backup: POLICY/TIME, set/NAME
+                      or batch/ID. Unset if the backup was made alone.'
                     type: string
                     maxLength: 128
               different:
@@ -9472,7 +9498,7 @@ spec:
                     - Closed
                     - Stopped
                   time:
-                    description: When this stage began.
+                    description: For internal use. When this stage began.
                     type: string
                     format: date-time
                   oldVolume:
@@ -9485,22 +9511,22 @@ spec:
                     type: string
                     maxLength: 64
                   claimUID:
-                    description: UID of the old PVC.
+                    description: For internal use. UID of the old PVC.
                     type: string
                     maxLength: 64
                   claimFields:
-                    description: Owners, size and data source of the old PVC, as JSON. The new PVC gets
-                      them.
+                    description: For internal use. Owners, size and data source of the old PVC, as JSON.
+                      The new PVC gets them.
                     type: string
                     maxLength: 8192
                   statefulSet:
-                    description: The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet
-                      has been notified that the new PVC is bound.
+                    description: For internal use. The StatefulSet whose Pod used the old PVC. It is cleared
+                      once the StatefulSet has been notified that the new PVC is bound.
                     type: string
                     maxLength: 253
                   restartsPods:
-                    description: True if a Pod used the old PVC, and its controller is expected to create
-                      it again.
+                    description: For internal use. True if a Pod used the old PVC, and its controller
+                      is expected to create it again.
                     type: boolean
                   decision:
                     description: Whether the rollback is kept or reverted. Bound means that the PVC has
@@ -9520,18 +9546,18 @@ spec:
                     type: string
                     maxLength: 1500
                   lastProgressTime:
-                    description: When the replacement of the volume last made progress.
+                    description: For internal use. When the replacement of the volume last made progress.
                     type: string
                     format: date-time
                   capacityGiB:
-                    description: With the mode Reserve, the largest PVC that can bind to the reserved
-                      volume. It is 0 while that is extended.
+                    description: For internal use. With the mode Reserve, the largest PVC that can bind
+                      to the reserved volume. It is 0 while that is extended.
                     type: integer
                     format: int64
                     minimum: 0
               sizeGiB:
-                description: Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB
-                  or the size of the backup.
+                description: For internal use. Size of the new volume in GiB, if its PVC requires more
+                  than spec.target.sizeGiB or the size of the backup.
                 type: integer
                 format: int64
                 minimum: 0
@@ -9559,8 +9585,9 @@ spec:
                     maxLength: 320
                     minLength: 1
                   stage:
-                    description: Waiting for the volume, Leased while it is written, Written, and then
-                      Taken. Returned means that the restore has left the volume to the standby.
+                    description: For internal use. Waiting for the volume, Leased while it is written,
+                      Written, and then Taken. Returned means that the restore has left the volume to
+                      the standby.
                     type: string
                     default: Waiting
                     enum:
@@ -9570,14 +9597,16 @@ spec:
                     - Taken
                     - Returned
                   tags:
-                    description: Tags of the backup. An update keeps them for a failover without the bank.
+                    description: For internal use. Tags of the backup. An update keeps them for a failover
+                      without the bank.
                     type: object
                     additionalProperties:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
                   backupName:
-                    description: Name of the backup, which an update keeps for the same purpose.
+                    description: For internal use. Name of the backup, which an update keeps for the same
+                      purpose.
                     type: string
                     maxLength: 1024
                   lease:
@@ -9595,18 +9624,18 @@ spec:
                     type: string
                     maxLength: 1024
                   started:
-                    description: True once a job may have written to the volume.
+                    description: For internal use. True once a job may have written to the volume.
                     type: boolean
                   hasBase:
-                    description: True if Cinder's record proves that the volume still had the previous
-                      backup when the job started.
+                    description: For internal use. True if Cinder's record proves that the volume still
+                      had the previous backup when the job started.
                     type: boolean
                   untouched:
-                    description: True if Cinder's record shows no foreign attachment since the last job
-                      started.
+                    description: For internal use. True if Cinder's record shows no foreign attachment
+                      since the last job started.
                     type: boolean
                   result:
-                    description: The result of the job. Unset if none was needed.
+                    description: For internal use. The result of the job. Unset if none was needed.
                     type: object
                     required:
                     - comparedAll
@@ -9621,7 +9650,7 @@ spec:
                         format: int64
                         minimum: 0
                       stamp:
-                        description: Digest of the versions of the volume's Ceph objects.
+                        description: For internal use. Digest of the versions of the volume's Ceph objects.
                         type: string
                         maxLength: 1024
               deltaFrom:
@@ -9631,12 +9660,13 @@ spec:
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               deltaUsesSnapshot:
-                description: True if the clone is made from a temporary snapshot of that volume. The snapshot
-                  may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
+                description: For internal use. True if the clone is made from a temporary snapshot of
+                  that volume. The snapshot may outlast the phase Completed; the condition CleanedUp shows
+                  when it is deleted.
                 type: boolean
               drill:
-                description: Written only by version 0.6.0 and earlier. Use status.transport, status.different
-                  and the condition Verified.
+                description: For internal use. Written only by version 0.6.0 and earlier. Use status.transport,
+                  status.different and the condition Verified.
                 type: object
                 required:
                 - transport
@@ -9722,7 +9752,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c4634861730fe7a6
+    cinderbank.io/schema-hash: a5241b3d16097dfa
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -10099,7 +10129,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               project:
-                description: ID, region and Keystone of the OpenStack project of the volumes.
+                description: For internal use. ID, region and Keystone of the OpenStack project of the
+                  volumes.
                 type: string
                 maxLength: 1024
               volumeCount:
@@ -10136,8 +10167,8 @@ spec:
                       type: string
                       maxLength: 1024
                     originID:
-                      description: ID of the first volume in its lineage. Rollbacks and restores keep
-                        it.
+                      description: For internal use. ID of the first volume in its lineage. Rollbacks
+                        and restores keep it.
                       type: string
                       maxLength: 1024
                     name:
@@ -10145,8 +10176,8 @@ spec:
                       type: string
                       maxLength: 1024
                     sourceProperties:
-                      description: What a failover without the bank uses if the VolumeRestore of the last
-                        update was deleted.
+                      description: For internal use. What a failover without the bank uses if the VolumeRestore
+                        of the last update was deleted.
                       type: object
                       properties:
                         volumeType:
@@ -10204,11 +10235,13 @@ spec:
                       type: string
                       maxLength: 1024
                     requestedType:
-                      description: The volume type that was requested. Unset for the cloud's default.
+                      description: For internal use. The volume type that was requested. Unset for the
+                        cloud's default.
                       type: string
                       maxLength: 1024
                     requestedZone:
-                      description: The availability zone that was requested. Unset for the cloud's default.
+                      description: For internal use. The availability zone that was requested. Unset for
+                        the cloud's default.
                       type: string
                       maxLength: 1024
                     deltaFrom:
@@ -10257,32 +10290,33 @@ spec:
                           type: string
                           maxLength: 1024
                         contentHash:
-                          description: Identifies the data of the backup.
+                          description: For internal use. Identifies the data of the backup.
                           type: string
                           maxLength: 1024
                         sizeGiB:
-                          description: Size of the volume after the write.
+                          description: For internal use. Size of the volume after the write.
                           type: integer
                           format: int64
                           minimum: 0
                         transport:
-                          description: The transport that wrote it.
+                          description: For internal use. The transport that wrote it.
                           type: string
                           enum:
                           - Ceph
                           - Device
                         updatedAt:
-                          description: Cinder's updated_at after the write. Empty if a foreign attachment
-                            cannot be ruled out.
+                          description: For internal use. Cinder's updated_at after the write. Empty if
+                            a foreign attachment cannot be ruled out.
                           type: string
                           maxLength: 1024
                         stamp:
-                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          description: For internal use. Digest of the versions of the volume's Ceph objects
+                            after the write.
                           type: string
                           maxLength: 1024
                         restore:
-                          description: The VolumeRestore of the update. Its status describes the backup
-                            if the bank is lost.
+                          description: For internal use. The VolumeRestore of the update. Its status describes
+                            the backup if the bank is lost.
                           type: string
                           maxLength: 1024
                     target:
@@ -10309,8 +10343,8 @@ spec:
                           type: string
                           maxLength: 1024
                     content:
-                      description: The backup that was last written to the volume. Unset if that write
-                        was interrupted.
+                      description: For internal use. The backup that was last written to the volume. Unset
+                        if that write was interrupted.
                       type: object
                       required:
                       - backupID
@@ -10336,42 +10370,44 @@ spec:
                           type: string
                           maxLength: 1024
                         contentHash:
-                          description: Identifies the data of the backup.
+                          description: For internal use. Identifies the data of the backup.
                           type: string
                           maxLength: 1024
                         sizeGiB:
-                          description: Size of the volume after the write.
+                          description: For internal use. Size of the volume after the write.
                           type: integer
                           format: int64
                           minimum: 0
                         transport:
-                          description: The transport that wrote it.
+                          description: For internal use. The transport that wrote it.
                           type: string
                           enum:
                           - Ceph
                           - Device
                         updatedAt:
-                          description: Cinder's updated_at after the write. Empty if a foreign attachment
-                            cannot be ruled out.
+                          description: For internal use. Cinder's updated_at after the write. Empty if
+                            a foreign attachment cannot be ruled out.
                           type: string
                           maxLength: 1024
                         stamp:
-                          description: Digest of the versions of the volume's Ceph objects after the write.
+                          description: For internal use. Digest of the versions of the volume's Ceph objects
+                            after the write.
                           type: string
                           maxLength: 1024
                         restore:
-                          description: The VolumeRestore of the update. Its status describes the backup
-                            if the bank is lost.
+                          description: For internal use. The VolumeRestore of the update. Its status describes
+                            the backup if the bank is lost.
                           type: string
                           maxLength: 1024
                     snapshotID:
-                      description: The snapshot that preserves the recovery point during an update.
+                      description: For internal use. The snapshot that preserves the recovery point during
+                        an update.
                       type: string
                       maxLength: 64
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     busySinceTime:
-                      description: Since when Cinder has been creating or extending the volume, or creating
-                        or deleting a snapshot of it.
+                      description: For internal use. Since when Cinder has been creating or extending
+                        the volume, or creating or deleting a snapshot of it.
                       type: string
                       format: date-time
                     update:
@@ -10379,7 +10415,7 @@ spec:
                       type: string
                       maxLength: 1024
                     lease:
-                      description: The VolumeRestore that may write the volume.
+                      description: For internal use. The VolumeRestore that may write the volume.
                       type: object
                       required:
                       - restore
@@ -10445,12 +10481,12 @@ spec:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                         asIs:
-                          description: True if it was taken without the bank. The other volumes of its
-                            run then stay at that run.
+                          description: For internal use. True if it was taken without the bank. The other
+                            volumes of its run then stay at that run.
                           type: boolean
                         releaseTime:
-                          description: Set while the volume's snapshot is being deleted. The VolumeRestore
-                            waits for that, at most until this time.
+                          description: For internal use. Set while the volume's snapshot is being deleted.
+                            The VolumeRestore waits for that, at most until this time.
                           type: string
                           format: date-time
                     hold:
@@ -10516,7 +10552,7 @@ spec:
                           type: string
                           format: date-time
                     failures:
-                      description: Number of consecutive failures.
+                      description: For internal use. Number of consecutive failures.
                       type: integer
                       format: int64
                       minimum: 0
@@ -10545,10 +10581,11 @@ spec:
                         filled.
                       type: boolean
                     supportsSnapshots:
-                      description: True once the storage backend has created a snapshot of the volume.
+                      description: For internal use. True once the storage backend has created a snapshot
+                        of the volume.
                       type: boolean
                     obsoleteVolumeIDs:
-                      description: Former standby volumes that are being deleted.
+                      description: For internal use. Former standby volumes that are being deleted.
                       type: array
                       items:
                         type: string

@@ -155,7 +155,7 @@ class BankCheckStatus(ApiModel):
     seed: Count | None = None
     """The seed that was used at level Sample. The same seed selects the same chunks again."""
     attempts: Count | None = None
-    """Number of attempts. A new attempt starts after an outage or a restart of the operator."""
+    """For internal use. Number of attempts. A new attempt starts after an outage or a restart of the operator."""
     started_time: Time | None = None
     """When the first attempt started."""
     completed_time: Time | None = None

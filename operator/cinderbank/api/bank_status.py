@@ -23,23 +23,23 @@ class CatalogStatus(ApiModel):
     """Result of the last sync of the bank's RecoveryPoints."""
 
     observed_generation: Count | None = None
-    """The metadata.generation whose spec.catalog the last sync used."""
+    """For internal use. The metadata.generation whose spec.catalog the last sync used."""
     last_sync_time: Time | None = None
     """When a sync was last completed."""
     last_try_time: Time | None = None
-    """When a sync was last tried, successfully or not."""
+    """For internal use. When a sync was last tried, successfully or not."""
     backups: Count = 0
-    """Number of backups in the bank that match the selector."""
+    """For internal use. Number of backups in the bank that match the selector."""
     recovery_points: Count = 0
-    """Number of these backups that have a RecoveryPoint."""
+    """For internal use. Number of these backups that have a RecoveryPoint."""
     left_out: Count = 0
     """Number of these backups without a RecoveryPoint because of maxEntries."""
     volumes: Count | None = None
-    """Number of volumes that these backups belong to, counted up to 20000."""
+    """For internal use. Number of volumes that these backups belong to, counted up to 20000."""
     volumes_left_out: Count | None = None
     """Number of these volumes without a RecoveryPoint. 0 means that the catalog shows every volume."""
     pending: Count = 0
-    """Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
+    """For internal use. Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
     unreadable: Count = 0
     """Number of RecoveryPoints whose backup cannot be read here, for example because it is damaged or encrypted with
     another key. Their condition Ready says why."""
@@ -50,8 +50,8 @@ class CatalogStatus(ApiModel):
     message: Annotated[str, Field(max_length=1024)] | None = None
     """Human-readable explanation of the failure, and how to resolve it."""
     observed_request: Annotated[str, Field(max_length=64)] | None = None
-    """The annotation cinderbank.io/sync-request when the last sync began; empty if there was none. A new value of the
-    annotation starts a sync at once."""
+    """For internal use. The annotation cinderbank.io/sync-request when the last sync began; empty if there was none. A
+    new value of the annotation starts a sync at once."""
 
 
 COPIED = "Copied"
@@ -86,7 +86,7 @@ class SizeStatus(ApiModel):
     measured_time: Time
     """When that garbage collection finished. Later backups are not counted."""
     backups: Count | None = None
-    """Number of backups that the bank had then."""
+    """For internal use. Number of backups that the bank had then."""
 
 
 class Capabilities(ApiModel):
@@ -118,8 +118,8 @@ class EncryptionStatus(ApiModel):
     removed_key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)] = Field(
         default_factory=list
     )
-    """IDs of keys that were in the Secret when they were removed from the bank. They are never used again, whatever the
-    bucket contains."""
+    """For internal use. IDs of keys that were in the Secret when they were removed from the bank. They are never used
+    again, whatever the bucket contains."""
 
 
 class MaintenanceStatus(ApiModel):
@@ -128,7 +128,7 @@ class MaintenanceStatus(ApiModel):
     last_run_time: Time | None = None
     """When the last garbage collection finished."""
     freed_objects: Count = 0
-    """Number of objects that the last garbage collection deleted."""
+    """For internal use. Number of objects that the last garbage collection deleted."""
     freed_bytes: Count = 0
     """Size of these objects in bytes. The object store may free the space later."""
     refused_deletes: Count = 0
@@ -164,7 +164,8 @@ class CopiesStatus(ApiModel):
     last_success_time: Time | None = None
     """When a copy was last completed."""
     last_deselected_time: Time | None = None
-    """When a ClusterBackupBank was last seen not to select the namespace. No copy expires for 7 days after that."""
+    """For internal use. When a ClusterBackupBank was last seen not to select the namespace. No copy expires for 7 days
+    after that."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last copy failed or why no copy can be made; unset after a success."""
     message: Annotated[str, Field(max_length=1024)] | None = None
@@ -212,8 +213,8 @@ class BackupBankStatus(ApiModel):
     """ID of the bank, which is stored in the bucket. If the ID in the bucket changes, the operator stops using the
     bank, so that two banks are never mixed."""
     selection: SelectionStatus | None = None
-    """Set while a ClusterBackupBank provides this bank and selects the namespace. Without it, nothing is deleted from
-    such a bank."""
+    """For internal use. Set while a ClusterBackupBank provides this bank and selects the namespace. Without it, nothing
+    is deleted from such a bank."""
     visibility: VisibilityStatus | None = None
     """Set if a ClusterBackupBank provides this bank, and the name of the namespace has had another owner, whose backups
     are hidden until an administrator grants them. The counts and the catalog leave them out, and size is unset."""
@@ -225,7 +226,7 @@ class BackupBankStatus(ApiModel):
     30 days after its last write. During that time it may own backups, so only backups that this namespace created are
     deleted."""
     format_version: Count | None = None
-    """Version of the bank's format, for example 1."""
+    """For internal use. Version of the bank's format, for example 1."""
     patches: bool | None = None
     """True if new backups store only the changed blocks of a chunk; see spec.patches."""
     counts: CountsStatus | None = None

@@ -172,7 +172,7 @@ class PvcCounts(ApiModel):
     lost: Count = 0
     """PVCs of selected namespaces that have the phase Lost, and are not excluded. They make Protected False."""
     own_bank_only: Count = 0
-    """Always 0: only backups in the cluster's bank protect a PVC."""
+    """For internal use. Always 0: only backups in the cluster's bank protect a PVC."""
 
 
 class PvcEntry(ApiModel):
@@ -211,11 +211,12 @@ class ClusterBackupBankStatus(ApiModel):
     a bank. Protected is False if a PVC is unprotected or Lost, and Unknown while one waits for its first backup. A read-only
     bank, or one that only receives copies, has no condition Protected."""
     secrets_namespace: ShortText | None = None
-    """The operator's namespace, from which the Secrets are read."""
+    """For internal use. The operator's namespace, from which the Secrets are read."""
     max_concurrent_transfers: Count | None = None
-    """The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the duration of a recovery from it."""
+    """For internal use. The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the duration of a
+    recovery from it."""
     cloud_requests_per_second: Count | None = None
-    """The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the same estimate."""
+    """For internal use. The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the same estimate."""
     namespaces: Count | None = None
     """Number of selected namespaces whose BackupBank is Ready."""
     pvcs: PvcCounts | None = None
@@ -223,7 +224,7 @@ class ClusterBackupBankStatus(ApiModel):
     not_protected: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
     """A partial list of the PVCs that are Lost, unprotected, pending, skipped or unbound, in this order."""
     own_bank_only: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
-    """No longer set."""
+    """For internal use. No longer set."""
     retained_volume_count: Count | None = None
     """Number of volumes that rollbacks have retained in all namespaces."""
     retained_volumes: Annotated[tuple[RetainedVolume, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None

@@ -27,7 +27,7 @@ class PvcProtection(ApiModel):
     protected_until: Time | None = None
     """When the backup that a restore would choose becomes too old. Set only if it is protected."""
     own_bank_only: bool | None = None
-    """No longer set."""
+    """For internal use. No longer set."""
     has_earlier_backups: bool | None = None
     """True if its volume has no backup and was not restored, but an earlier PVC of this name has backups. It may have
     been recreated empty."""

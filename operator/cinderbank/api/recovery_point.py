@@ -108,8 +108,8 @@ class RecoveryPointStatus(ApiModel):
     claim: Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None = None
     """NAMESPACE/NAME of the PVC that was bound to the volume, if any."""
     lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
-    """Volume metadata that records the origin of the volume: the restore that created it, the original volume that it
-    descends from (cinderbank.io/origin), and the PVC that it was created for."""
+    """For internal use. Volume metadata that records the origin of the volume: the restore that created it, the
+    original volume that it descends from (cinderbank.io/origin), and the PVC that it was created for."""
     volume_type: Name | None = None
     """Volume type of the volume at that site."""
     bootable: bool | None = None

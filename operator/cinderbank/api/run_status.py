@@ -57,9 +57,9 @@ class PvcMetadataStatus(ApiModel):
     """The labels and annotations of a PVC, without those that belong to its cluster."""
 
     labels: Metadata = Field(default_factory=dict)
-    """Labels of the PVC, except for cluster-specific ones."""
+    """For internal use. Labels of the PVC, except for cluster-specific ones."""
     annotations: Metadata = Field(default_factory=dict)
-    """Annotations of the PVC, except for cluster-specific ones."""
+    """For internal use. Annotations of the PVC, except for cluster-specific ones."""
     left_out: Annotated[
         tuple[Annotated[str, TruncateTo(MAX_KEY_CHARACTERS)], ...], Field(max_length=MAX_OMITTED_KEYS)
     ] = ()
@@ -86,22 +86,24 @@ class PvcStatus(ApiModel):
     persistent_volume: ObjectName
     """Name of the PersistentVolume."""
     storage_class: StorageClassName = Field(alias="storageClassName", default="")
-    """StorageClass of the PVC. Empty if it has none."""
+    """For internal use. StorageClass of the PVC. Empty if it has none."""
     access_modes: AccessModes = ()
-    """Access modes of the PVC."""
+    """For internal use. Access modes of the PVC."""
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
-    """Volume mode of the PVC: Filesystem or Block."""
+    """For internal use. Volume mode of the PVC: Filesystem or Block."""
     fs_type: Annotated[str, Field(max_length=32)] = ""
-    """File system type of the PersistentVolume, if any. It is `unknown` if the operator may not read the
-    PersistentVolume."""
+    """For internal use. File system type of the PersistentVolume, if any. It is `unknown` if the operator may not read
+    the PersistentVolume."""
     metadata: PvcMetadataStatus | None = None
     """The labels and annotations that a backup stores, or that a restore gives to a PVC that it creates."""
     creator: PvcCreatorStatus | None = None
     """What created the backed-up PVC. Set only in a restore. See docs/databases.md."""
     request: Annotated[str, Field(max_length=32)] = ""
-    """Storage that the backed-up PVC requests, for example 1500Mi. A restore gives it to a PVC that it creates."""
+    """For internal use. Storage that the backed-up PVC requests, for example 1500Mi. A restore gives it to a PVC that
+    it creates."""
     reclaim_policy: ReclaimPolicy | None = None
-    """Reclaim policy of the backed-up PersistentVolume. In a restore, it is set if the backup decides the policy."""
+    """For internal use. Reclaim policy of the backed-up PersistentVolume. In a restore, it is set if the backup decides
+    the policy."""
 
 
 class ProgressStatus(ApiModel):
@@ -157,29 +159,30 @@ class SourceVolume(ApiModel):
     size_gib: Count
     """Provisioned size in GiB."""
     description: Text = ""
-    """Description of the volume."""
+    """For internal use. Description of the volume."""
     volume_type: ShortText = ""
-    """Volume type, for example ssd."""
+    """For internal use. Volume type, for example ssd."""
     availability_zone: ShortText = ""
-    """Availability zone, for example nova."""
+    """For internal use. Availability zone, for example nova."""
     bootable: bool = False
-    """True if a server can boot from the volume."""
+    """For internal use. True if a server can boot from the volume."""
     encrypted: bool = False
-    """True if Cinder encrypts the volume."""
+    """For internal use. True if Cinder encrypts the volume."""
     encryption: VolumeEncryptionStatus | None = None
-    """How the volume is encrypted. For a restore it is set only if the key is stored in the bank with the backup."""
+    """For internal use. How the volume is encrypted. For a restore it is set only if the key is stored in the bank with
+    the backup."""
     status: ShortText = ""
-    """Cinder's status of the volume at that time, for example in-use."""
+    """For internal use. Cinder's status of the volume at that time, for example in-use."""
     snapshot_id: CloudID | None = None
-    """ID of the snapshot that the volume was created from, if any."""
+    """For internal use. ID of the snapshot that the volume was created from, if any."""
     created_at: Time | None = Field(alias="createdTime", default=None)
-    """When the volume was created."""
+    """For internal use. When the volume was created."""
     metadata: Metadata = Field(default_factory=dict)
-    """Metadata of the volume. It is stored in the backup."""
+    """For internal use. Metadata of the volume. It is stored in the backup."""
     image_metadata: Metadata = Field(default_factory=dict)
-    """Properties of the image that the volume was created from. They are needed to boot from it."""
+    """For internal use. Properties of the image that the volume was created from. They are needed to boot from it."""
     server_ids: tuple[CloudID, ...] = Field(alias="serverIDs", default=(), max_length=4096)
-    """IDs of the servers that the volume was attached to."""
+    """For internal use. IDs of the servers that the volume was attached to."""
 
 
 class IntentStatus(ApiModel):
@@ -226,16 +229,16 @@ class DelayStatus(ApiModel):
     message: Text = ""
     """Human-readable explanation of the latest cause."""
     at: Time = Field(alias="time")
-    """The time up to which the durations of this delay are counted."""
+    """For internal use. The time up to which the durations of this delay are counted."""
     needs_person: bool = False
     """True if manual action is needed to resolve the cause."""
     held_seconds: Count = 0
     """Total delay in seconds, from all causes."""
     paused_seconds: Count = 0
-    """Seconds spent in the state Working, or in the state Queued at the same queue position."""
+    """For internal use. Seconds spent in the state Working, or in the state Queued at the same queue position."""
     worked_seconds: Count = 0
-    """Seconds of work before the delay. The more work would be lost, the longer the operator waits before it gives
-    up."""
+    """For internal use. Seconds of work before the delay. The more work would be lost, the longer the operator waits
+    before it gives up."""
 
 
 class OutcomeStatus(ApiModel):
@@ -325,11 +328,12 @@ class RunStatus(ApiModel):
     site: SiteName | None = None
     """Site that wrote the backup (spec.site of its BackupBank)."""
     project: ShortText | None = None
-    """ID, region and Keystone of the OpenStack project that contains the temporary resources."""
+    """For internal use. ID, region and Keystone of the OpenStack project that contains the temporary resources."""
     cloud: ShortText | None = None
-    """Human-readable description of the cloud, project and region. The wording may change in any release."""
+    """For internal use. Human-readable description of the cloud, project and region. The wording may change in any
+    release."""
     nodes_project: ShortText | None = None
-    """The project of the cluster's nodes, if a volume is moved there to be attached."""
+    """For internal use. The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None
     """Properties of the backed-up volume at the time of the backup."""
     claim: PvcStatus | None = Field(alias="persistentVolumeClaim", default=None)
@@ -357,21 +361,22 @@ class RunStatus(ApiModel):
     completed_at: Time | None = Field(alias="completionTime", default=None)
     """When the phase became Completed, Failed or Canceled."""
     outcome: OutcomeStatus | None = None
-    """Result of the backup or restore. It is decided once, before the cleanup of temporary resources has finished."""
+    """For internal use. Result of the backup or restore. It is decided once, before the cleanup of temporary resources
+    has finished."""
     last_error: LastErrorStatus | None = None
     """The last error. It stays after a retry has succeeded."""
     failures: Count = 0
-    """Number of consecutive failures. The operator backs off longer after each one. spec.retryLimit applies to the
-    tries in status.intents, not to this number."""
+    """For internal use. Number of consecutive failures. The operator backs off longer after each one. spec.retryLimit
+    applies to the tries in status.intents, not to this number."""
     next_try_at: Time | None = Field(alias="nextTryTime", default=None)
     """When the operator retries after a failure."""
     delay: DelayStatus | None = None
     """What has delayed the backup or restore since it last made progress, and for how long."""
     furthest_bytes: Count | None = None
-    """Highest number of bytes that any attempt of the current transfer has processed. A new attempt counts as progress
-    only after it exceeds this number."""
+    """For internal use. Highest number of bytes that any attempt of the current transfer has processed. A new attempt
+    counts as progress only after it exceeds this number."""
     transfer_attempt: Count = 0
-    """How many transfers were started."""
+    """For internal use. How many transfers were started."""
     temporaries: Annotated[tuple[TemporaryStatus, ...], Field(max_length=MAX_TEMPORARIES)] = ()
     """Temporary resources that currently exist because of this object. Empty after the cleanup."""
     intents: Annotated[tuple[IntentStatus, ...], Field(max_length=32)] = ()

@@ -32,13 +32,13 @@ class VisibilityStatus(ApiModel):
     needs_grant: bool = False
     """True if this cluster had an earlier namespace of this name, so that this one sees only its own backups."""
     namespace_uid: ShortText
-    """UID of this Namespace."""
+    """For internal use. UID of this Namespace."""
     created_time: Time
-    """When this Namespace was created."""
+    """For internal use. When this Namespace was created."""
     successions: Annotated[tuple[SuccessionStatus, ...], Field(max_length=4096)] = ()
-    """The last change of the owner at each site. The backups from before it are hidden."""
+    """For internal use. The last change of the owner at each site. The backups from before it are hidden."""
     later_owners: Annotated[tuple[ShortText, ...], Field(max_length=4096)] = ()
-    """UIDs of the Namespaces that got this name later, at another site. Their backups are hidden."""
+    """For internal use. UIDs of the Namespaces that got this name later, at another site. Their backups are hidden."""
 
     @classmethod
     def of(cls, visibility: Visibility, *, hides_backups: bool) -> VisibilityStatus:

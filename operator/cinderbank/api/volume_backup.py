@@ -90,7 +90,7 @@ class SetProblem(ApiModel):
     message: ShortText
     """What happened, and what to do about it."""
     fatal: bool = False
-    """True if the backup fails because of it."""
+    """For internal use. True if the backup fails because of it."""
 
 
 class SetStatus(ApiModel):
@@ -100,25 +100,26 @@ class SetStatus(ApiModel):
     """Stage of this member of the set. The leader goes through Freezing, Snapshotting and Thawing, while the other
     members are Following. The final stage is Done."""
     deadline: Time
-    """When the leader stops waiting in this stage."""
+    """For internal use. When the leader stops waiting in this stage."""
     leader: Annotated[str, Field(max_length=26, pattern="^[0-9A-Z]*$")] = ""
-    """Backup ID of the leader, which is the member that runs the hooks and coordinates the set."""
+    """For internal use. Backup ID of the leader, which is the member that runs the hooks and coordinates the set."""
     members: BackupIDs = ()
-    """Backup IDs of the members. Set only on the leader."""
+    """For internal use. Backup IDs of the members. Set only on the leader."""
     taken: BackupIDs = ()
-    """The members whose snapshots were available before the thaw was requested. Only the leader lists others."""
+    """For internal use. The members whose snapshots were available before the thaw was requested. Only the leader lists
+    others."""
     targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MAX_HOOKS * sets.MAX_PODS_PER_HOOK)] = ()
     """The containers that may be frozen. Set only on the leader."""
     hooks_done: Count = 0
-    """Number of hooks whose `before` command has finished. Set only on the leader."""
+    """For internal use. Number of hooks whose `before` command has finished. Set only on the leader."""
     together: bool = False
-    """True if all members took their snapshots together."""
+    """For internal use. True if all members took their snapshots together."""
     problem: SetProblem | None = None
     """Why the snapshot was not taken as requested."""
     waiting_for: ShortText = ""
     """The hook and Pod that the leader is waiting for, and why. Set only on the leader."""
     silent_since: Time | None = Field(alias="silentSinceTime", default=None)
-    """The time since which a Pod has been unable to run its hook. Set only on the leader."""
+    """For internal use. The time since which a Pod has been unable to run its hook. Set only on the leader."""
 
 
 class LossStatus(ApiModel):
@@ -154,11 +155,11 @@ class VolumeBackupStatus(RunStatus):
     set: SetStatus | None = None
     """Progress of the snapshots and hooks of the set. The conditions Together and Consistent show the result."""
     source_tags: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=16)] | None = None
-    """Tags that the operator adds to the backup. They record the server of the volume, its PVC in another namespace, or
-    that the PVC named in the volume's metadata does not use the volume any more."""
+    """For internal use. Tags that the operator adds to the backup. They record the server of the volume, its PVC in
+    another namespace, or that the PVC named in the volume's metadata does not use the volume any more."""
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
-    """Description of the server in the format of spec.server, as JSON text. Set if the volume is the only volume of a
-    server."""
+    """For internal use. Description of the server in the format of spec.server, as JSON text. Set if the volume is the
+    only volume of a server."""
     missed_change: Annotated[str, TruncateTo(1024)] | None = None
     """Set if the Ceph transport found changed data that Ceph had reported as unchanged. This backup then reads the whole
     volume. The text names the earlier backups that may contain outdated data."""
@@ -171,7 +172,7 @@ class VolumeBackupStatus(RunStatus):
     """True if deletionPolicy was already Delete when the object adopted its backup. Deleting the object then keeps the
     backup. To enable deletion, set deletionPolicy to Retain and then back to Delete."""
     copies: CopyStatuses | None = None
-    """The copies that version 0.6.0 or earlier has made for spec.copies."""
+    """For internal use. The copies that version 0.6.0 or earlier has made for spec.copies."""
 
     def with_fields_of(self, previous: Mapping[str, object]) -> Self:
         """Keep the copies and the condition Copied, which controllers/runs/unsupported_copies.py writes."""

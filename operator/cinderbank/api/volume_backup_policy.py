@@ -64,7 +64,7 @@ class ActiveRunStatus(ApiModel):
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """The spec.trigger that started it; unset for a scheduled run."""
     repeat: bool | None = None
-    """True if the run only retries failed backups."""
+    """For internal use. True if the run only retries failed backups."""
 
 
 class PolicyVolume(ApiModel):
@@ -77,7 +77,7 @@ class PolicyVolume(ApiModel):
     recovery_point: Time | None = None
     """Snapshot time of the newest good backup of the volume. Unset if it has none."""
     created_time: Time | None = None
-    """When the volume was created; only set if it has no good backup."""
+    """For internal use. When the volume was created; only set if it has no good backup."""
 
 
 class RetentionPreviewEntry(ApiModel):
@@ -104,9 +104,9 @@ class RetentionStatus(ApiModel):
     """A partial list of the retention decisions. It begins with the VolumeBackups to delete, oldest first, followed by
     the newest ones that are kept."""
     going: Count | None = None
-    """Written only by version 0.6.0 and earlier. Use toDelete."""
+    """For internal use. Written only by version 0.6.0 and earlier. Use toDelete."""
     deleted_in_run: Count | None = None
-    """Written only by version 0.6.0 and earlier. Use status.deletedInRun."""
+    """For internal use. Written only by version 0.6.0 and earlier. Use status.deletedInRun."""
 
 
 class EarlierBackups(ApiModel):
@@ -174,7 +174,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     last_success_time: Time | None = None
     """When the last good backup was completed."""
     resume_time: Time | None = None
-    """When the last suspension of the namespace ended."""
+    """For internal use. When the last suspension of the namespace ended."""
     missed: Count = Field(alias="missedRuns", default=0)
     """Total number of missed runs."""
     last_missed_at: Time | None = Field(alias="lastMissedTime", default=None)
@@ -184,11 +184,11 @@ class VolumeBackupPolicyStatus(ApiModel):
     run: ActiveRunStatus | None = None
     """The current run."""
     judged_until: Time | None = Field(alias="scheduledUntil", default=None)
-    """All scheduled times up to this one were run, missed or suspended."""
+    """For internal use. All scheduled times up to this one were run, missed or suspended."""
     fingerprint: Annotated[str, Field(max_length=256)] | None = Field(alias="observedSchedule", default=None)
-    """The schedule and time zone that scheduledUntil refers to."""
+    """For internal use. The schedule and time zone that scheduledUntil refers to."""
     last_repeat_at: Time | None = Field(alias="lastRepeatTime", default=None)
-    """When the failed backups of the last run were last retried."""
+    """For internal use. When the failed backups of the last run were last retried."""
     next_repeat_time: Time | None = None
     """When failed backups will be retried next."""
     deleted_in_run: Count = 0
@@ -200,7 +200,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
     """A partial list of the selected volumes, beginning with the oldest recovery point."""
     selected_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
-    """IDs of all selected volumes. Set only if status.volumes does not list them all."""
+    """For internal use. IDs of all selected volumes. Set only if status.volumes does not list them all."""
     late_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
     """IDs of the volumes that miss spec.rpo. Unset if there are none."""
     oldest_recovery_point: Time | None = None
@@ -209,9 +209,10 @@ class VolumeBackupPolicyStatus(ApiModel):
     lost_volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] | None = None
     """A partial list of the volumes that have stopped matching the selector but still exist."""
     released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_RELEASED_VOLUMES)] | None = None
-    """Volumes that were deliberately removed from the selection by exclude, a change of the selector, or a restore."""
+    """For internal use. Volumes that were deliberately removed from the selection by exclude, a change of the selector,
+    or a restore."""
     observed_selector: Annotated[str, Field(max_length=64)] | None = None
-    """Digest of spec.selector without exclude, which the operator uses to detect changes."""
+    """For internal use. Digest of spec.selector without exclude, which the operator uses to detect changes."""
     retention: RetentionStatus | None = None
     """Result of the retention rules."""
     earlier_backups: EarlierBackups | None = None
@@ -226,7 +227,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     root_disks_left_out: RootDisksLeftOut | None = None
     """Selected servers whose root disk is not backed up. Unset if spec.selector.servers.rootDisks is true or false."""
     verify: VerifyStatus | None = None
-    """Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime of the BackupBank."""
+    """For internal use. Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime of the
+    BackupBank."""
 
     @classmethod
     def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:

@@ -217,13 +217,13 @@ class ResolvedStatus(ApiModel):
     """The backup that spec.source names. It is determined once."""
 
     backup_id: BackupULID
-    """ID of the backup."""
+    """For internal use. ID of the backup."""
     bank_name: ObjectName = Field(alias="bank")
     """The BackupBank that the backup is read from."""
     site: SiteName
-    """Site that wrote the backup."""
+    """For internal use. Site that wrote the backup."""
     snapshot_at: Time = Field(alias="snapshotTime")
-    """Time of the snapshot."""
+    """For internal use. Time of the snapshot."""
     reason: ShortText
     """How the backup was chosen: NewestThatFits if a selector was used, and otherwise Named."""
     message: Text = ""
@@ -231,8 +231,8 @@ class ResolvedStatus(ApiModel):
     warnings: Warnings = ()
     """Warnings about newer backups that were skipped, and about other volumes that you may have meant."""
     history: Annotated[tuple[RunBackupStatus, ...], Field(max_length=facts.MAX_HISTORY)] | None = None
-    """The selected backup and those before it, from which a restore of several volumes chooses one run. Set only for a
-    selector, in a dry run or with the mode Reserve."""
+    """For internal use. The selected backup and those before it, from which a restore of several volumes chooses one
+    run. Set only for a selector, in a dry run or with the mode Reserve."""
 
 
 class PlacementStatus(ApiModel):
@@ -285,7 +285,8 @@ class PlanStatus(ApiModel):
     warnings: Warnings = ()
     """What would make the restore fail or change its result."""
     run: Annotated[str, Field(max_length=128)] | None = None
-    """The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset if the backup was made alone."""
+    """For internal use. The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset if the backup was made
+    alone."""
 
 
 def _parse_byte_range(value: object) -> object:
@@ -325,7 +326,7 @@ class LostRangesStatus(ApiModel):
     lost_bytes: Count | None = Field(alias="bytes", default=None)
     """Total size of the ranges in bytes."""
     earlier_bytes: Count | None = Field(alias="lostBytes", default=None)
-    """Written only by version 0.6.0 and earlier. Use bytes."""
+    """For internal use. Written only by version 0.6.0 and earlier. Use bytes."""
     ranges: Annotated[tuple[StoredByteRange, ...], Field(max_length=MAX_LOST_RANGES)]
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
@@ -385,20 +386,20 @@ class RollbackStatus(ApiModel):
     only with the mode Replace. Committed means that all volumes of the set are restored and the checks have passed.
     Closed means that no new Pod can use the old PVC. Stopped means that no Pod uses it."""
     at: Time = Field(alias="time")
-    """When this stage began."""
+    """For internal use. When this stage began."""
     old_volume: Annotated[str, Field(max_length=253)] = ""
     """The previous PersistentVolume of the PVC. It is kept with the reclaim policy Retain."""
     old_volume_id: Annotated[str, Field(max_length=64)] = ""
     """Cinder ID of the previous volume."""
     claim_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
-    """UID of the old PVC."""
+    """For internal use. UID of the old PVC."""
     claim_fields: Annotated[str, Field(max_length=MAX_FIELDS_CHARACTERS)] = ""
-    """Owners, size and data source of the old PVC, as JSON. The new PVC gets them."""
+    """For internal use. Owners, size and data source of the old PVC, as JSON. The new PVC gets them."""
     stateful_set: Annotated[str, Field(max_length=253)] = ""
-    """The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet has been notified that the new PVC
-    is bound."""
+    """For internal use. The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet has been
+    notified that the new PVC is bound."""
     restarts_pods: bool = False
-    """True if a Pod used the old PVC, and its controller is expected to create it again."""
+    """For internal use. True if a Pod used the old PVC, and its controller is expected to create it again."""
     decision: RollbackDecision | None = None
     """Whether the rollback is kept or reverted. Bound means that the PVC has the new volume and waits for the rest of
     its set. Confirmed means that the set keeps its new volumes and cannot be canceled. In Withdrawing and Withdrawn,
@@ -407,9 +408,10 @@ class RollbackStatus(ApiModel):
     cause: Annotated[str, Field(max_length=MAX_CAUSE_CHARACTERS)] = ""
     """Why the operator began to revert the rollback."""
     changed_at: Time | None = Field(alias="lastProgressTime", default=None)
-    """When the replacement of the volume last made progress."""
+    """For internal use. When the replacement of the volume last made progress."""
     capacity_gib: Count | None = Field(alias="capacityGiB", default=None)
-    """With the mode Reserve, the largest PVC that can bind to the reserved volume. It is 0 while that is extended."""
+    """For internal use. With the mode Reserve, the largest PVC that can bind to the reserved volume. It is 0 while that
+    is extended."""
 
 
 class StandbyResult(ApiModel):
@@ -420,7 +422,7 @@ class StandbyResult(ApiModel):
     foreign_bytes: Count = 0
     """Size of the chunks that matched neither the old backup nor the new one, and were repaired."""
     stamp: ShortText = ""
-    """Digest of the versions of the volume's Ceph objects."""
+    """For internal use. Digest of the versions of the volume's Ceph objects."""
 
 
 class StandbyUseStatus(ApiModel):
@@ -431,12 +433,12 @@ class StandbyUseStatus(ApiModel):
     source: SourceName
     """The entry in its status.volumes."""
     stage: StandbyStage = StandbyStage.WAITING
-    """Waiting for the volume, Leased while it is written, Written, and then Taken. Returned means that the restore has
-    left the volume to the standby."""
+    """For internal use. Waiting for the volume, Leased while it is written, Written, and then Taken. Returned means
+    that the restore has left the volume to the standby."""
     tags: Metadata | None = None
-    """Tags of the backup. An update keeps them for a failover without the bank."""
+    """For internal use. Tags of the backup. An update keeps them for a failover without the bank."""
     backup_name: ShortText = ""
-    """Name of the backup, which an update keeps for the same purpose."""
+    """For internal use. Name of the backup, which an update keeps for the same purpose."""
     lease: Count = 0
     """For internal use. Number of the lease."""
     updated_at: ShortText = ""
@@ -444,13 +446,14 @@ class StandbyUseStatus(ApiModel):
     attachment_id: ShortText = ""
     """For internal use. The attachment of the job."""
     has_started: bool = Field(alias="started", default=False)
-    """True once a job may have written to the volume."""
+    """For internal use. True once a job may have written to the volume."""
     has_base: bool = False
-    """True if Cinder's record proves that the volume still had the previous backup when the job started."""
+    """For internal use. True if Cinder's record proves that the volume still had the previous backup when the job
+    started."""
     is_untouched: bool = Field(alias="untouched", default=False)
-    """True if Cinder's record shows no foreign attachment since the last job started."""
+    """For internal use. True if Cinder's record shows no foreign attachment since the last job started."""
     result: StandbyResult | None = None
-    """The result of the job. Unset if none was needed."""
+    """For internal use. The result of the job. Unset if none was needed."""
 
 
 class VolumeRestoreStatus(RunStatus):
@@ -461,9 +464,10 @@ class VolumeRestoreStatus(RunStatus):
     created_volume_id: CloudID | None = Field(alias="volumeID", default=None)
     """ID of the new volume in Cinder. Use the volume only once the phase is Completed."""
     image_proven: CloudID | None = None
-    """ID of the temporary image that was verified to contain the backup's data."""
+    """For internal use. ID of the temporary image that was verified to contain the backup's data."""
     required_encryption: ShortText | None = None
-    """How the new volume must be encrypted, if the backup has the plaintext of an encrypted volume."""
+    """For internal use. How the new volume must be encrypted, if the backup has the plaintext of an encrypted
+    volume."""
     lost: LostRangesStatus | None = None
     """Ranges that are missing from the bank and were replaced by zeros. Set only with spec.salvage."""
     resolved: ResolvedStatus | None = None
@@ -477,7 +481,8 @@ class VolumeRestoreStatus(RunStatus):
     swap: RollbackStatus | None = None
     """Progress of binding the PVC to the new volume. Set only with the modes Reserve and Replace."""
     target_gib: Count | None = Field(alias="sizeGiB", default=None)
-    """Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of the backup."""
+    """For internal use. Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of
+    the backup."""
     is_empty: bool | None = Field(alias="empty", default=None)
     """True if the PVC gets an empty volume, because emptyIfNone is set and the bank has no backup of it."""
     standby: StandbyUseStatus | None = None
@@ -485,10 +490,11 @@ class VolumeRestoreStatus(RunStatus):
     delta_from: CloudID | None = None
     """ID of the volume that a delta restore clones. Unset for a full restore, also after a fallback to one."""
     delta_uses_snapshot: bool | None = None
-    """True if the clone is made from a temporary snapshot of that volume. The snapshot may outlast the phase Completed;
-    the condition CleanedUp shows when it is deleted."""
+    """For internal use. True if the clone is made from a temporary snapshot of that volume. The snapshot may outlast
+    the phase Completed; the condition CleanedUp shows when it is deleted."""
     drill: DrillStatus | None = None
-    """Written only by version 0.6.0 and earlier. Use status.transport, status.different and the condition Verified."""
+    """For internal use. Written only by version 0.6.0 and earlier. Use status.transport, status.different and the
+    condition Verified."""
 
     @model_validator(mode="after")
     def _migrate_drill_difference(self) -> Self:

@@ -119,17 +119,17 @@ class StandbyContent(StandbyBackup):
     """A backup that was written to the volume."""
 
     content_hash: ShortText
-    """Identifies the data of the backup."""
+    """For internal use. Identifies the data of the backup."""
     size_gib: Count
-    """Size of the volume after the write."""
+    """For internal use. Size of the volume after the write."""
     transport: Literal["Ceph", "Device"]
-    """The transport that wrote it."""
+    """For internal use. The transport that wrote it."""
     updated_at: ShortText = ""
-    """Cinder's updated_at after the write. Empty if a foreign attachment cannot be ruled out."""
+    """For internal use. Cinder's updated_at after the write. Empty if a foreign attachment cannot be ruled out."""
     stamp: ShortText = ""
-    """Digest of the versions of the volume's Ceph objects after the write."""
+    """For internal use. Digest of the versions of the volume's Ceph objects after the write."""
     restore: ShortText = ""
-    """The VolumeRestore of the update. Its status describes the backup if the bank is lost."""
+    """For internal use. The VolumeRestore of the update. Its status describes the backup if the bank is lost."""
 
 
 class StandbyLease(ApiModel):
@@ -200,9 +200,10 @@ class Handover(ApiModel):
     volume_id: CloudID
     """ID of the volume. Once it is deleted, a new standby volume is created."""
     is_as_is: bool = Field(alias="asIs", default=False)
-    """True if it was taken without the bank. The other volumes of its run then stay at that run."""
+    """For internal use. True if it was taken without the bank. The other volumes of its run then stay at that run."""
     release_by: Time | None = Field(alias="releaseTime", default=None)
-    """Set while the volume's snapshot is being deleted. The VolumeRestore waits for that, at most until this time."""
+    """For internal use. Set while the volume's snapshot is being deleted. The VolumeRestore waits for that, at most
+    until this time."""
 
 
 class SourceProperties(ApiModel):
@@ -237,11 +238,11 @@ class StandbyVolume(ApiModel):
     source_volume_id: ShortText = ""
     """ID of the backed-up volume."""
     origin_id: ShortText | None = None
-    """ID of the first volume in its lineage. Rollbacks and restores keep it."""
+    """For internal use. ID of the first volume in its lineage. Rollbacks and restores keep it."""
     name: ShortText = ""
     """Name of the backed-up volume."""
     properties: SourceProperties = Field(alias="sourceProperties", default_factory=SourceProperties)
-    """What a failover without the bank uses if the VolumeRestore of the last update was deleted."""
+    """For internal use. What a failover without the bank uses if the VolumeRestore of the last update was deleted."""
     state: VolumeState = VolumeState.FILLING
     """Filling, Current, Updating, Modified (possibly written by somebody else), InUse, Failed, HandingOver or UsedUp."""
     message: ShortText = ""
@@ -255,9 +256,9 @@ class StandbyVolume(ApiModel):
     availability_zone: ShortText = ""
     """Availability zone of the standby volume."""
     requested_type: ShortText | None = None
-    """The volume type that was requested. Unset for the cloud's default."""
+    """For internal use. The volume type that was requested. Unset for the cloud's default."""
     requested_zone: ShortText | None = None
-    """The availability zone that was requested. Unset for the cloud's default."""
+    """For internal use. The availability zone that was requested. Unset for the cloud's default."""
     delta_from: CloudID | None = None
     """ID of the volume that the standby volume was cloned from."""
     no_delta: ShortText | None = None
@@ -271,15 +272,16 @@ class StandbyVolume(ApiModel):
     target: StandbyBackup | None = None
     """The backup of the newest complete run."""
     content: StandbyContent | None = None
-    """The backup that was last written to the volume. Unset if that write was interrupted."""
+    """For internal use. The backup that was last written to the volume. Unset if that write was interrupted."""
     snapshot_id: CloudID | None = None
-    """The snapshot that preserves the recovery point during an update."""
+    """For internal use. The snapshot that preserves the recovery point during an update."""
     busy_since: Time | None = Field(alias="busySinceTime", default=None)
-    """Since when Cinder has been creating or extending the volume, or creating or deleting a snapshot of it."""
+    """For internal use. Since when Cinder has been creating or extending the volume, or creating or deleting a snapshot
+    of it."""
     update: ShortText | None = None
     """Name of the VolumeRestore of the current update."""
     lease: StandbyLease | None = None
-    """The VolumeRestore that may write the volume."""
+    """For internal use. The VolumeRestore that may write the volume."""
     handover: Handover | None = None
     """Set once a restore has taken the volume."""
     hold: StandbyHold | None = None
@@ -291,7 +293,7 @@ class StandbyVolume(ApiModel):
     failure: StandbyFailure | None = None
     """Why the volume is not created or updated."""
     failures: Count = 0
-    """Number of consecutive failures."""
+    """For internal use. Number of consecutive failures."""
     refusal: LeaseRefusal | None = None
     """For internal use. The last VolumeRestore that was refused."""
     sequence: Count = 0
@@ -299,11 +301,11 @@ class StandbyVolume(ApiModel):
     is_blank: bool = Field(alias="blank", default=False)
     """For internal use. True from the creation of the volume until it is filled."""
     has_snapshots: bool = Field(alias="supportsSnapshots", default=False)
-    """True once the storage backend has created a snapshot of the volume."""
+    """For internal use. True once the storage backend has created a snapshot of the volume."""
     obsolete_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=64)] = Field(
         alias="obsoleteVolumeIDs", default=()
     )
-    """Former standby volumes that are being deleted."""
+    """For internal use. Former standby volumes that are being deleted."""
 
 
 class VolumeStandbyStatus(ApiModel):
@@ -316,7 +318,7 @@ class VolumeStandbyStatus(ApiModel):
     has the newest complete run. Reconciling is True while the operator works towards Ready. Stalled is True if manual
     action is needed. Accepted is False if the cloud credentials cannot be used."""
     project: ShortText | None = None
-    """ID, region and Keystone of the OpenStack project of the volumes."""
+    """For internal use. ID, region and Keystone of the OpenStack project of the volumes."""
     volume_count: Count | None = None
     """Number of selected volumes."""
     ready_count: Count | None = None
