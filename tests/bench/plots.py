@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from itertools import accumulate
 from pathlib import Path
 
@@ -32,22 +31,7 @@ def _nights(figure: Figure, rows: Rows) -> None:
     figure.supylabel("MiB stored since the first backup")
 
 
-def _growth(curve: str, label: str, field: str, figure: Figure, rows: Rows) -> None:
-    figure.set_size_inches(3.6, 2.4)
-    axes = figure.subplots()
-    for action in (names.FULL, names.RESTORE):
-        chosen = [row for row in rows if row.case.startswith(curve) and row.action == action and not row.error]
-        axes.plot([getattr(row, field) for row in chosen], [row.seconds for row in chosen], marker="o", label=action)
-    axes.set(xlabel=label, ylabel="seconds", ylim=(0, None), xlim=(0, None))
-    axes.grid(alpha=0.3)
-    axes.legend()
-
-
-PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {
-    "nights": ("nights", _nights),
-    "by-size": ("growth", partial(_growth, names.BY_SIZE, "size of the volume, GiB", "size_gib")),
-    "by-use": ("growth", partial(_growth, names.BY_USE, "data in the volume, GiB", "used_gib")),
-}
+PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {"nights": ("nights", _nights)}
 """By the name of its file: the part that a plot shows, and what draws it."""
 
 

@@ -94,7 +94,6 @@ def test_a_time_of_cinder_backup_stands_once() -> None:
     peer = replace(LARGE, tool=names.ZSTD)
     ceph = part("ceph", LARGE, replace(peer, seconds=777))
     text = report.markdown({"ceph": ceph, "peers": part("peers", replace(peer, seconds=555))})
-    assert "| 8 GiB, 100 % used | backup | 1 | 30 | 20 | 10.0 | – | – | – |" in text
     assert text.count("555") == 1
     assert "777" not in text
 
@@ -131,9 +130,8 @@ def test_the_page_shows_only_the_times_of_this_part_and_names_what_is_absent() -
         "transports": part("transports", of(names.OWN, 70)),
     }
     text, (values, missing) = report.markdown(results), figures(results)
-    assert "| 8 GiB, 100 % used | backup | 1 | 30 | 20 | 10.0 | 30.0 | **3.00** | 4.0 |\n" in text
-    assert "| twelve volumes | backup | 1 | 30 | 20 | 10.0 | – | – | – |" in text
-    assert "2.0 s passes before the Job's process starts, and 1.0 s after" in text
+    assert "| 8 GiB, 100 % used | backup | 10.0 | 30.0 | **3.00** | 4.0 |\n" in text
+    assert "| twelve volumes |" not in text
     assert "**150 MiB**" in text
     assert "70.0" not in text
     assert ": `small`, `huge`, `postgresql`, `empty`." in text

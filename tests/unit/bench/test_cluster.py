@@ -59,7 +59,7 @@ def test_a_run_is_compared_with_the_baseline_and_with_fewer_pvcs() -> None:
     assert values["cluster_s3_requests_per_backup"] == 50
     assert values["cluster_cpu_500_pvcs_times_50"] == 12
     assert values["cluster_cpu_200_times_20"] == 11
-    assert "| 20 namespaces, cinderbank 0.5.0 | 600.0 | 90.0 |" in report.markdown(results)
+    assert "| 200 namespaces | s |" in report.markdown(results)
 
 
 def test_a_group_that_fails_takes_no_other_result_with_it(monkeypatch: pytest.MonkeyPatch) -> None:

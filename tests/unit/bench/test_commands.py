@@ -79,8 +79,9 @@ def test_one_slow_command_is_the_worst_and_one_that_failed_leaves_no_worst():
 
 def test_the_page_shows_the_commands():
     text = report.markdown({"commands": part("commands", *complete_run())})
-    assert "| check, full | 7.00 | 21.00 | **3.00** | 28.00 | **4.00** |" in text
-    assert "| export | 14.00 | 70.00 | **5.00** |" in text
+    assert "| check, full | 7.00 | **3.00** | **4.00** | **5.00** | **4.00** |" in text
+    assert "| stats | 7.00 | **3.00** | **4.00** | **3.00** | **4.00** |" in text
+    assert "0.6.0 downloads **3.00** times as much" in text
 
 
 def test_each_section_can_be_selected_and_runs_once():

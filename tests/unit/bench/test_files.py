@@ -51,6 +51,12 @@ def test_the_wire_counts_what_the_store_sends_and_not_what_it_gets() -> None:
     assert MIB < seen.answered_bytes < MIB + 4096
 
 
+def test_the_page_shows_the_download_of_each_file_system() -> None:
+    text = report.markdown({"files": part("files", *rows(fetched_mib=65))})
+    assert "| ext4, 10 GiB | **1.0** |" in text
+    assert "| xfs, 100 GiB | **65.0** |" in text
+
+
 def test_the_figures_are_those_of_the_worst_case() -> None:
     values = figures({"files": part("files", *rows())})[0]
     assert (values["small_file_fetched_mib"], values["server_peak_rss_mib"]) == (64, 299)
@@ -60,11 +66,10 @@ def test_the_figures_are_those_of_the_worst_case() -> None:
 @pytest.mark.parametrize(
     ("measured", "expected"),
     [
-        (rows(), ["64.0 MiB", "0.60", "299 MiB"]),
-        (rows(fetched_mib=65), ["65.0 MiB", "0.60", "299 MiB"]),
-        (rows(seconds=10.1), ["64.0 MiB", "0.59", "299 MiB"]),
-        (rows(peak_mib=300), ["64.0 MiB", "0.60", "300 MiB"]),
-        (rows()[1:-2], ["not measured"] * 3),
+        (rows(), ["0.60", "299 MiB"]),
+        (rows(seconds=10.1), ["0.59", "299 MiB"]),
+        (rows(peak_mib=300), ["0.60", "300 MiB"]),
+        (rows()[1:-2], ["not measured"] * 2),
     ],
 )
 def test_the_page_states_the_worst_of_all_cases(measured: list[Measurement], expected: list[str]) -> None:

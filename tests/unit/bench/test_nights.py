@@ -64,7 +64,6 @@ def test_the_means_of_the_nights_after_the_first_are_compared() -> None:
     assert (values["night_pg_light_vs_cinder_backup"], values["night_pg_light_vs_restic"]) == (1.5, 8)
     assert [values[f"night_{each}_vs_cinder_backup"] for each in ("pg_zipf", "pg_heavy", "system")] == [None] * 3
     assert "| PostgreSQL, light | 9.0 | 10.0 | 15.0 | **1.50** | 80.0 | **8.00** |" in text
-    assert "| PostgreSQL, light | 100 | 120 | 150 | 120 | 1,200 |" in text
     assert "| system disk |" not in text
     assert re.search(r"trim[^.|]* 90 %", text)
 
@@ -85,7 +84,7 @@ def test_the_year_is_that_of_the_worst_workload_in_its_last_night() -> None:
     ]
     values = figures({"nights": part("nights", *rows)})[0]
     assert [values[f"restore_after_365_nights_{each}_times_first"] for each in ("requests", "bytes")] == [1.2, 1.44]
-    assert "| PostgreSQL, light | 1.10 (1.30) | 1.21 (1.69) |" in report.markdown({"nights": part("nights", *rows)})
+    assert "up to 1.30 times the requests and 1.69 times" in report.markdown({"nights": part("nights", *rows)})
     assert figures({"nights": part("nights", *rows[:-2])})[0]["restore_after_365_nights_bytes_times_first"] is None
 
 

@@ -50,7 +50,10 @@ def test_the_figures():
         "recovery_cpu_200_times_20": 10,
         "recovery_first_job_seconds": 12,
     }
-    assert "| 20 namespaces, cinderbank 0.5.0 | 400.0 | 99.0 |" in report.markdown(results)
+    text = report.markdown(results)
+    assert "| 20 namespaces | 200.0 |" in text
+    assert "0.5.0" not in text
+    assert "the CPU time grows by a factor of **10.00**" in text
 
 
 def test_a_failure_of_the_large_cluster_leaves_the_figures_of_the_small_one():

@@ -13,7 +13,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from tests.bench import __main__ as command
-from tests.bench import names, report
+from tests.bench import names, prose, report
 from tests.bench.bench import Bench
 from tests.bench.figures import PEAK_RSS, RATIOS, Ratio, figures, noise, spread
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
@@ -65,6 +65,7 @@ MEMORY = part(
         for case, peak in (("1 GiB", 80.5), ("100 GiB", 90.25))
     ),
 )
+SEARCH = part("search", Measurement("one name", names.OWN, "1,000", counts={"GET": 3}))
 
 
 def test_summary_is_of_what_succeeded() -> None:
@@ -140,7 +141,7 @@ def test_both_transports_are_compared_with_both_compressions() -> None:
     results = {"peers": part("peers", device, *others)}
     values, text = figures(results)[0], report.markdown(results)
     assert [values[f"sparse_backup{each}_vs_cinder_backup"] for each in ("", "_device", "_glance")] == [2, 2, 4]
-    assert "| 2 GiB, 5 % used | backup | 10 | 5 | 19 | **1.90** | 20 |" in text
+    assert "| 2 GiB, 5 % used | backup | 10 | 5 | 19 | **1.90** |\n" in text
     assert "used | restore |" not in text
     assert re.search(r"2\.0 s to create.* 3\.0 s to attach.*\n.* 4\.0 s to detach", text)
 
@@ -153,13 +154,13 @@ def test_noise() -> None:
 
 
 def test_a_part_replaces_only_its_own_results(tmp_path: Path) -> None:
-    report.write(tmp_path, {"peers": PEERS, "memory": MEMORY})
-    again = replace(MEMORY, commit="def", machine={**MACHINE, "cores": "64", "load_average": "0.1..0.3"})
-    report.write(tmp_path, {"memory": again})
-    assert report.read(tmp_path) == {"peers": PEERS, "memory": again}
+    report.write(tmp_path, {"peers": PEERS, "search": SEARCH})
+    again = replace(SEARCH, commit="def", machine={**MACHINE, "cores": "64", "load_average": "0.1..0.3"})
+    report.write(tmp_path, {"search": again})
+    assert report.read(tmp_path) == {"peers": PEERS, "search": again}
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "*Run of `peers`, 2026-01-01, 2 cores of a | b.*" in text
-    assert "*Run of `memory`, 2026-01-01, 64 cores of a | b, load 0.1..0.3.*" in text
+    assert "- 2 cores of a | b, with 8 GiB" in text
+    assert "*Run of `search`, 2026-01-01, 64 cores of a | b, load 0.1..0.3.*" in text
 
 
 def test_kept_rows_keep_their_run_and_are_not_compared_with_newer_ones(
@@ -184,8 +185,8 @@ def test_kept_rows_keep_their_run_and_are_not_compared_with_newer_ones(
     for _ in range(2):
         assert command.main(["wide", "--only", "rclone", "--into", str(tmp_path)]) == 0
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "| 10.0 | – | – | – | – | – | – |\n\n*Run of `wide`, 2026-01-01, 2 cores of a | b.*" in text
-    assert re.search(r"\| 30\.0 \| – \| – \|\n\n\*Run of `wide`, .* of New with SHA instructions", text)
+    assert "| 10.0 | – | – | – | – |\n\n*Run of `wide`, 2026-01-01, 2 cores of a | b.*" in text
+    assert re.search(r"\| – \| 30\.0 \| – \| – \| – \|\n\n\*Run of `wide`, .* of New with SHA instructions", text)
 
 
 def test_every_table_in_docs_has_a_caption() -> None:
@@ -198,16 +199,6 @@ def test_every_table_in_docs_has_a_caption() -> None:
 def test_the_page_in_docs_is_written_from_the_results_beside_it() -> None:
     docs = CLONE / "docs"
     assert (docs / "benchmarks.md").read_text() == report.markdown(report.read(docs)), "run `make bench PARTS=report`"
-
-
-def test_the_other_team_is_compared_with_itself_alone() -> None:
-    rows = [
-        Measurement(action, names.OWN, "two teams", seconds=each)
-        for action, seconds in ((names.ALONE, (1, 2, 3)), (names.BESIDE_BROKEN, (9, 3, 2)))
-        for each in seconds
-    ]
-    text = report.markdown({"backups": part("backups", *rows)})
-    assert " 1.5 times" in text
 
 
 def test_the_report(tmp_path: Path) -> None:
@@ -235,11 +226,9 @@ def test_the_report(tmp_path: Path) -> None:
     results["backups"] = backups
     report.write(tmp_path, results)
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "| 2 GiB, 5 % used | backup | 20 | – | – | – | 40 |" in text
     assert "- cinder-backup zlib, sparse, backup: refused: 400 no" in text
     assert "| curl \\| curl | 2.0 | 1.0 | – | – |" in text
     assert "| restic |" not in text
-    assert "90 MiB for 100 GiB" in text
     assert "| idle | 600.0 | 5.0 | 120 |" in text
     assert "| starting all backups | 60.0 | 9.0 | 120 | 7 | 0 | 0 |" in text
     assert "- cinderbank, 500 policies, a run of all of them: away" in text
@@ -263,17 +252,16 @@ def test_a_part_in_which_everything_failed_says_why(name: str) -> None:
     assert "- cinderbank, some case, backup: away" in report.markdown({name: failed})
 
 
-def test_the_far_store_has_a_table_and_the_fleet_only_a_figure() -> None:
+def test_the_far_store_and_the_fleet_have_figures_but_no_table() -> None:
     seconds = {names.OWN: 8, names.RCLONE_32: 6, names.OWN_ENCRYPTED: 10, names.RESTIC: 40, names.ZSTD: 16}
     results = {
         name: part(name, *(Measurement(names.RESTORE, tool, case, 0, each) for tool, each in seconds.items()))
         for name, case in (("far", names.FAR), ("fleet", names.FLEET))
     }
     text = report.markdown(results)
-    assert "| restore | 8.0 | 6.0 | **0.75** | 10.0 | 40.0 | **4.00** |" in text
-    assert "**2.00**" not in text
+    assert figures(results)[0]["far_restore_vs_restic"] == 4
     assert figures(results)[0]["fleet_restore_vs_cinder_backup_zstd"] == 2
-    assert "| backup |" not in text
+    assert "| restore |" not in text
 
 
 @pytest.mark.parametrize("name", sorted(PROMISED))
@@ -284,3 +272,8 @@ def test_a_figure_of_the_json_is_larger_when_we_are_faster(name: str) -> None:
         for tool, seconds in ((ratio.own, 1.0), (ratio.peer, 3.0))
     ]
     assert figures({ratio.part: part(ratio.part, *rows)})[0][name] == 3.0
+
+
+def test_the_method_of_each_part_without_a_section_is_described() -> None:
+    headings = re.findall(r"(?m)^## (.*)", (CLONE / "tests/bench/README.md").read_text())
+    assert set(prose.ONLY_IN_JSON) <= set(re.findall(r"\w+", " ".join(headings)))

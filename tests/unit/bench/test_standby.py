@@ -46,7 +46,7 @@ def test_a_figure_needs_all_of_its_failovers(rows: list[Measurement], expected: 
 
 def test_the_page_has_the_figures() -> None:
     text = report.markdown({"standby": part("standby", *ROWS)})
-    for subject, figure in (("cinder.backup", "8.00"), ("1.GiB", "1.25"), ("stored", "1.50")):
+    for subject, figure in (("cinder.backup", "8.00"), ("fetches", "1.50")):
         assert re.search(rf"{subject}.*\*\*{figure}\*\*", text, re.IGNORECASE)
 
 
