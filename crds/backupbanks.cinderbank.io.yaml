@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 7da330bd51dc21ef
+    cinderbank.io/schema-hash: d46785730798f95d
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -997,7 +997,8 @@ spec:
                     default: true
                   conditionalPut:
                     description: True if the object store can refuse to overwrite an object (If-None-Match),
-                      also when several clients write at once. The bank is safe without it.
+                      also when several clients write at once. Without it, the space of abandoned backups
+                      is not freed.
                     type: boolean
               encryption:
                 description: Encryption state of the bank, and the IDs of its keys. Key IDs are not secret.

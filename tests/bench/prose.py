@@ -211,7 +211,7 @@ The API server and the Job controller are real. Each download is throttled to 20
 
 An encrypted ClusterBackupBank serves namespaces with five PVCs each. Kubernetes is real. OpenStack and S3 are simulated
 and answer at once, the rate limit is raised, and each volume has two blocks of data. Real backups take longer, and need
-[more polling](reference/sizing.md). The table counts the operator's requests, without those of the Jobs.
+[more polling](sizing.md#calculation). The table counts the operator's requests, without those of the Jobs.
 
 {costs}
 

@@ -63,7 +63,7 @@ class Protocol:
     unlent_member_needs_nothing: bool = True
     """A member that was discarded, and never lent anything."""
     discarded_session_has_no_manifest: bool = True
-    """With one, its chunks stay: if its tomb is lost, a repair makes it a backup."""
+    """With one, it needs a roll: if its tomb is lost, a repair could make it a backup."""
     open_members_need_what_their_bases_name: bool = True
     other_manifests_are_live: bool = True
     """Also of those that no roll names."""

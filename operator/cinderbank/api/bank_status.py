@@ -102,7 +102,7 @@ class Capabilities(ApiModel):
     """True if an object is gone as soon as it is deleted. Required."""
     conditional_put: bool
     """True if the object store can refuse to overwrite an object (If-None-Match), also when several clients write at
-    once. The bank is safe without it."""
+    once. Without it, the space of abandoned backups is not freed."""
 
 
 class EncryptionStatus(ApiModel):

@@ -12,6 +12,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.data import commit
 from cinderbank.bank.format.records import BaseRef, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.errors import Unavailable
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
 from tests.crash.bank.scheduler import Scheduler, SteppedStore
@@ -40,14 +41,20 @@ def test_a_discard_after_a_delete_frees_no_chunk_that_was_lent() -> None:
     assert whole.restore(PARIS, SECOND) == whole.contents[(PARIS, SECOND)]
 
 
-def test_a_discarded_session_with_a_late_manifest_keeps_its_chunks() -> None:
-    """If its tombstone were lost, a repair would make it a backup."""
+def test_a_discarded_session_with_a_late_manifest_lends_nothing_while_it_is_freed() -> None:
+    """Its tombstone is lost meanwhile, so only its deletion record tells a repair and a writer that it is over."""
     whole = WholeBank()
     whole.back_up(PARIS, FIRST, DISK, "abc", ends="manifest")
+    del whole.store.objects[layout.intent(PARIS, FIRST)]
     whole.store.put(layout.tombstone(PARIS, FIRST), Tombstone(DISK, TombstoneCause.DISCARDED).dump())
-    chunks = {key for key in whole.store.objects if "/chunks/" in key}
-    whole.collect(PARIS)
-    assert chunks and chunks <= whole.store.objects.keys()
+    scheduler = Scheduler(whole.store)
+    slow = scheduler.start("gc", lambda s: collection(s, PARIS))
+    scheduler.until(slow, "DELETE", "/chunks/")
+    del whole.store.objects[layout.tombstone(PARIS, FIRST)]
+    list(Repair(whole.store, None, whole.store.now, mends=True).run())
+    whole.back_up(PARIS, SECOND, DISK, "abX")
+    scheduler.finish(slow)
+    assert whole.restore(PARIS, SECOND) == whole.contents[(PARIS, SECOND)]
 
 
 def test_lent_chunks_go_with_the_last_backup_that_needs_them() -> None:
