@@ -230,7 +230,12 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
 
     filled = bound(there, "data")
     volume_id = volume_id_of(filled)
-    assert filled["spec"]["csi"] == {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id, "fsType": "ext4"}
+    assert filled["spec"]["csi"] == {
+        "driver": "cinder.csi.openstack.org",
+        "volumeHandle": volume_id,
+        "fsType": "ext4",
+        "volumeAttributes": {"cinder.csi.openstack.org/resizeRequired": "true"},
+    }
     assert filled["spec"]["storageClassName"] == "cinder"
     has_zones = bool(there.items("nodes", "--selector", ZONE_LABEL))
     assert ("nodeAffinity" in filled["spec"]) == has_zones
