@@ -10,7 +10,7 @@ from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Unavailable
 from cinderbank.facts import DELTA_NOT_USED
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG
 from cinderbank.runs.state import Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash import test_ceph
@@ -107,7 +107,7 @@ def test_a_crash_or_a_cancel_at_every_effect(transport, cluster, fault):
         ({"old": {"size_gib": 2}}, "2 GiB"),
         ({"old": {"encrypted": True}}, "encrypted"),
         ({"old": {"status": "error"}}, "is error"),
-        ({"old": {"metadata": {STANDBY_TAG: "team/a"}}, "delta_from": "old"}, "standby"),
+        ({"old": {"metadata": {STANDBY_TAG: "team/a", STANDBY_OWNER_TAG: "uid"}}, "delta_from": "old"}, "standby"),
         ({"delta_from": "typo"}, '"typo"'),
         ({"salvage": True}, "salvage"),
     ],

@@ -11,7 +11,7 @@ from cinderbank.restore.delta_source import choose_source, related_volumes
 from cinderbank.restore.placement import PlacementOptions
 from cinderbank.restore.rules import next_step
 from cinderbank.restore.steps import OnDelete, PinBackup
-from cinderbank.runs.intents import DELTA_SNAPSHOT, RESTORE_TAG, STANDBY_TAG, UNFINISHED
+from cinderbank.runs.intents import DELTA_SNAPSHOT, RESTORE_TAG, STANDBY_OWNER_TAG, STANDBY_TAG, UNFINISHED
 from cinderbank.runs.quota import Allocation, QuotaNeed, Shortage, find_shortage
 from cinderbank.runs.state import Phase, RunOutcome, Transport, TransportChoice
 from tests.builders import (
@@ -50,7 +50,10 @@ EARLIER_DELTA = old("delta", snapshot_id="gone", metadata={RESTORE_TAG: "uid-0"}
             "cousin origin",
         ),
         "an unrelated volume is no candidate": ([old("stranger")], ""),
-        "nor is a standby volume": ([old("standby", metadata={**OF_LINEAGE, STANDBY_TAG: "team/a"})], ""),
+        "nor is a standby volume": (
+            [old("standby", metadata={**OF_LINEAGE, STANDBY_TAG: "team/a", STANDBY_OWNER_TAG: "uid"})],
+            "",
+        ),
     }
 )
 def test_the_candidates(volumes, order):

@@ -12,7 +12,7 @@ from cinderbank.controllers.policy.status import FIRST_PVC_TIMEOUT
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.objects import key_of
 from cinderbank.policy import volume_selection
-from cinderbank.runs.intents import STANDBY_TAG, UNFINISHED
+from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG, UNFINISHED
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.unit.controllers.policy.test_reconciler import House
 from tests.unit.policy.children import volume, volume_id
@@ -188,7 +188,7 @@ def test_a_policy_without_pvcs_is_stalled_only_after_they_had_time_to_be_bound()
         [],
         [volume(2, status="creating")],
         [volume(2, metadata={UNFINISHED: "1"})],
-        [volume(2, metadata={STANDBY_TAG: "1"})],
+        [volume(2, metadata={STANDBY_TAG: "1", STANDBY_OWNER_TAG: "uid"})],
     ],
     ids=["absent", "creating", "being restored", "standby"],
 )
