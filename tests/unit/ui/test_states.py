@@ -80,6 +80,13 @@ def waiting(reason):
     return backup("other", 2 * MINUTE, fault=reason, phase="Pending", policy="")
 
 
+def retention_refused(minutes, reason="BankCredentialsRefused"):
+    raw = nightly()
+    condition = {"type": "RetentionApplied", "status": "False", "reason": reason, "message": "refused"}
+    raw["status"]["conditions"].append(condition | {"lastTransitionTime": ago(minutes * MINUTE)})
+    return raw
+
+
 REST = made("db", 2), standby("oslo", 3)
 ALL = {"volumes", "backups", "policies", "standbys", "banks"}
 CASES = {
@@ -92,6 +99,9 @@ CASES = {
     "a sync has no reaction": (set(), {"NotSeen"}, asked_to_sync(2), nightly()),
     "a sync takes a while": (ALL, set(), asked_to_sync(0.8), nightly()),
     "a backup meets a refused S3 key": (set(), {"BankCredentialsRefused"}, main(), nightly(), waiting("BankCredentialsRefused")),
+    "retention meets a refused S3 key": (set(), {"BankCredentialsRefused"}, main(), retention_refused(1)),
+    "the key was validated since": (ALL - {"policies"}, {"BankCredentialsRefused"}, main(), retention_refused(9)),
+    "retention only may not delete": (ALL - {"policies"}, {"BankAccessDenied"}, main(), retention_refused(1, "BankAccessDenied")),
     "a backup meets refused cloud credentials": (
         {"backups", "banks"}, {"AuthenticationFailed"}, main(), nightly(), waiting("AuthenticationFailed"),
     ),

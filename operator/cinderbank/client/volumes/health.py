@@ -24,6 +24,7 @@ from cinderbank.kube.objects import (
     CLUSTER_BACKUP_BANK,
     RECOVERY_POINT,
     VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
     Name,
     Raw,
@@ -31,6 +32,7 @@ from cinderbank.kube.objects import (
 from cinderbank.time_format import format_time
 
 _NOT_SEEN = "NotSeen"
+_RETENTION = "RetentionApplied"
 _S3_KEY_REFUSED = "BankCredentialsRefused"
 _BANK_REFUSALS = frozenset({_S3_KEY_REFUSED, "BankAccessDenied", *KEY_REASONS})
 _CLOUD_REFUSAL = AuthRefused.default_reason
@@ -131,7 +133,7 @@ class Health:
             if problem.reason == _S3_KEY_REFUSED:
                 # A validation proves the key, but not the permissions that a backup needs.
                 accepted_at = max(accepted_at, unix_time(found.status.last_validation_time))
-            if 0 < item.ended_at < accepted_at:
+            if 0 < _failed_at(item) < accepted_at:
                 continue  # it has failed before the credentials were corrected
             if problem.reason == _CLOUD_REFUSAL:
                 yield _cloud_key(item.namespace, credentials_of(item.raw)), problem
@@ -169,12 +171,23 @@ def _last_work_on(item: CachedObject) -> float:
     return max(item.created_at, item.ended_at)
 
 
+def _failed_at(item: CachedObject) -> float:
+    """Return when the object has met its refusal; 0 if it keeps trying."""
+    if item.kind == VOLUME_BACKUP_POLICY and item.ready:
+        return unix_time(AnyKind(item.raw).condition(_RETENTION).last_transition_time)
+    return item.ended_at
+
+
 def _refusal_of(item: CachedObject, raw: Raw) -> ObjectProblem | None:
     reason = item.reason
     message = AnyKind(raw).condition("Ready").message
     if item.kind == BACKUP_BANK and item.ready and (catalog := BackupBank(raw).status.catalog):
         reason = catalog.reason or ""
         message = catalog.message or ""
+    retention = AnyKind(raw).condition(_RETENTION)
+    if item.ready and retention.reason == _S3_KEY_REFUSED:  # a key that only may not delete still makes backups
+        reason = retention.reason
+        message = retention.message
     if reason not in (*_BANK_REFUSALS, _CLOUD_REFUSAL):
         return None
     if item.kind == VOLUME_RESTORE and (reason in KEY_REASONS or VolumeRestore(raw).spec.dry_run):
