@@ -1,13 +1,13 @@
 # The operator's image. deploy/image/build.sh builds it with docker or buildah, also where no
-# registry can be reached. Any base with Python 3.11 or later and its venv module will do.
+# registry can be reached. Any base with Python 3.14 or later and its venv module will do.
 # Debian 13 has librbd 18.2. An older one cannot use a Ceph cluster that has the read balancer.
-ARG BASE=docker.io/library/python:3.11-slim-trixie
+ARG BASE=docker.io/library/python:3.14-slim-trixie
 # The target `files` is a second image, with libguestfs. Its base is Debian 13 or later, whose kernel mounts
 # what a new mkfs.xfs makes, and has the same Python as BASE, at the same path.
-ARG FILES_BASE=docker.io/library/python:3.11-slim-trixie
+ARG FILES_BASE=docker.io/library/python:3.14-slim-trixie
 
 FROM ${BASE} AS build
-ARG UV_VERSION=0.13.9
+ARG UV_VERSION=0.14.1
 ENV UV_COMPILE_BYTECODE=1 \
     UV_LINK_MODE=copy \
     UV_NO_CACHE=1 \

@@ -1,15 +1,14 @@
 # The two commands a newcomer needs are `make demo` and `make test`; `make help` lists the others.
 .DEFAULT_GOAL := help
-# The first Python that is new enough; `make test PYTHON=python3.14` chooses another. The system's comes first, because
-# it is built with optimizations, which pyenv leaves out.
-PYTHONS := /usr/bin/python3 python3 python3.11 python3.12 python3.13 python3.14 python3.15 python
+# The Python of .python-version, or else the first that is new enough; `make test PYTHON=python3.15` chooses another.
+PYTHONS := python$(shell cat .python-version) python3 python3.15
 ifeq ($(origin PYTHON),undefined)
-PYTHON := $(shell for each in $(PYTHONS); do $$each -c 'import tomllib' 2>/dev/null && echo $$each && break; done)
+PYTHON := $(shell for each in $(PYTHONS); do $$each -c 'import annotationlib' 2>/dev/null && echo $$each && break; done)
 else
 .venv/ready: chosen-python
 endif
 ifeq ($(PYTHON),)
-PYTHON = $(error Python 3.11 or later is needed. Install it, or name it: make PYTHON=/path/to/python)
+PYTHON = $(error Python 3.14 or later is needed. Install it (uv python install), or name it: make PYTHON=/path/to/python)
 endif
 VENV := .venv/bin
 
@@ -44,7 +43,7 @@ nightly: .venv/ready ## Run the long tests at low priority (hours): 100,000 mode
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
 	@nice -n 15 $(VENV)/python -m tests.nightly $(PARTS)
 
-measure-tests: .venv/ready ## Measure time and coverage of each test file, and choose those of `make test` (Python 3.12 or later)
+measure-tests: .venv/ready ## Measure time and coverage of each test file, and choose those of `make test`
 	@$(VENV)/uv sync --locked --quiet --inexact --group measure
 	@$(VENV)/python -m tests.measure
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds the command as one file, with the locked versions of all its libraries: `make executable`.
-# The file needs only the Python that its name ends with. UV_PYTHON=3.13 chooses another one than that of .venv.
+# The file needs only the Python that its name ends with. UV_PYTHON=3.15 chooses another one than that of .venv.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

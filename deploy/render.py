@@ -6,8 +6,6 @@ kustomizations in base/, overlays/ and persistent-volumes/.
 With --check nothing is written, and it exits with 1 when a file is not what the chart makes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

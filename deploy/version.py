@@ -5,8 +5,6 @@
 if a copy differs.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import tomllib

@@ -4,8 +4,6 @@ It needs only the standard library: no root, no pip and no `venv` module, which 
 It can be run again at any time, and finishes what a killed run has left incomplete.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

@@ -1,7 +1,5 @@
 """Builds observations and memories with default values, so that a test states only what matters to it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Marks each test with its folder, and refuses a test that no suite runs. In CI a skipped test is a failure."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -5,8 +5,6 @@ A table at the end shows all results, followed by the tests that failed, and the
 `python -m tests.nightly --list` prints the names of the parts as JSON.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@
 refused because a right is missing. The exit code is 1 if there are any.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Runs one command of a suite, condenses its output, and prints the summary of all suites."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -4,8 +4,6 @@
 fails, the others still run. The test environment is stopped at the end unless it was already running.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

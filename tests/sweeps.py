@@ -1,7 +1,5 @@
 """Splits an exhaustive sweep into a sample, which CI runs, and the rest, which the suite `sweeps` runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

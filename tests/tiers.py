@@ -1,7 +1,5 @@
 """Says which tests each suite runs, and which suites each make target runs."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Set
 from dataclasses import dataclass

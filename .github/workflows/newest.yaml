@@ -24,10 +24,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.14", "3.15"]
         bounds: [within]
         include:
-        - {python: "3.11", bounds: beyond}
+        - {python: "3.15", bounds: beyond}
     # No user gets the versions beyond. That job says whether a bound can be raised.
     continue-on-error: ${{ matrix.bounds == 'beyond' }}
     steps:

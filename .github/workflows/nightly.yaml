@@ -19,6 +19,7 @@ jobs:
     - uses: actions/checkout@v4
       with:
         persist-credentials: false
+    - uses: actions/setup-python@v5  # reads .python-version
     - id: list
       run: |
         parts=$(python3 -m tests.nightly --list)

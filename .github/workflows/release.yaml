@@ -25,6 +25,7 @@ jobs:
         shell: bash
     steps:
     - uses: actions/checkout@v4
+    - uses: actions/setup-python@v5  # reads .python-version
     - name: Names
       run: |
         version=${GITHUB_REF_NAME#v}
@@ -38,7 +39,7 @@ jobs:
     - uses: astral-sh/setup-uv@v6
     - name: The command as one file, for each Python
       run: |
-        for python in 3.11 3.12 3.13 3.14; do
+        for python in 3.14 3.15; do
           UV_PYTHON=$python deploy/executable.sh
           uv run --no-project --python "$python" python "dist/cinderbank-linux-x86_64-python$python" version |
             grep -x "cinderbank $VERSION"

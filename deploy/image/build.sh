@@ -3,7 +3,7 @@
 #
 #   deploy/image/build.sh                   with docker, or with buildah as root
 #   deploy/image/build.sh files             the image with libguestfs, into dist/cinderbank-files-image.tar
-#   BASE=registry/python:3.11-slim ...      another base image
+#   BASE=registry/python:3.14-slim ...      another base image
 #   BASE=local ...                          a base made of Debian packages (mmdebstrap): no registry
 #                                           is asked; chosen by itself where none can be reached
 #   LIBRBD=no ...                           without Ceph's libraries, which need a Debian mirror
@@ -24,8 +24,8 @@ files) name=cinderbank-files ;;
 esac
 tag=${TAG:-localhost/$name:$version}
 out=dist/$name-image.tar
-suite=trixie
-default_base=docker.io/library/python:3.11-slim-$suite
+default_base=docker.io/library/python:3.14-slim-trixie
+suite=forky  # of a local base: the first Debian that packages Python 3.14
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/cinderbank/image-base
 started=$SECONDS
 

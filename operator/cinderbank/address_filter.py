@@ -5,8 +5,6 @@ connection checks the address that the host name resolves to. Checking only the 
 A response must also keep a minimum speed, so that a server cannot hold a thread by sending slowly.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterable

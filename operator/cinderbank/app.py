@@ -1,7 +1,5 @@
 """The operator process: starts and stops all its parts, and passes watch events to them."""
 
-from __future__ import annotations
-
 import logging
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Caches: an LRU cache for connections and clients, and two with a maximum age for the results of requests."""
 
-from __future__ import annotations
-
 import logging
 import math
 import threading
@@ -9,17 +7,13 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from cachetools import TTLCache
 
 log = logging.getLogger(__name__)
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
-
-class Cache(Generic[K, V]):
+class Cache[K: Hashable, V]:
     """A thread-safe LRU cache of at most `size` values. Concurrent requests for a key get the same value. `close` is
     called on eviction, and must leave the value usable for current callers (a session drops only its idle sockets)."""
 
@@ -97,14 +91,14 @@ class Cache(Generic[K, V]):
 
 
 @dataclass
-class _TtlEntry(Generic[V]):
+class _TtlEntry[V]:
     lock: threading.Lock = field(default_factory=threading.Lock)
     value: V | None = None
     read_at: float = float("-inf")
     used_at: float = 0.0
 
 
-class TtlCache(Generic[K, V]):
+class TtlCache[K: Hashable, V]:
     """A cache whose values are read again when they are older than `max_age_seconds`; thread-safe."""
 
     def __init__(self, max_age_seconds: float, forgotten_seconds: float, clock: Callable[[], float]) -> None:
@@ -129,7 +123,7 @@ class TtlCache(Generic[K, V]):
             return entry.value
 
 
-class RecentValues(Generic[K, V]):
+class RecentValues[K: Hashable, V]:
     """A `TTLCache` with the lock that it needs to be shared by threads."""
 
     def __init__(

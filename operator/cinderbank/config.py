@@ -1,8 +1,6 @@
 """The settings of the operator, read from environment variables at start. An invalid value or an unknown CINDERBANK_
 name stops the start, so that a misspelled setting does not go unnoticed."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

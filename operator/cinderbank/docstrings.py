@@ -3,8 +3,6 @@
 pydantic can do this too, but only while it creates the class, which would make every command parse all its models.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

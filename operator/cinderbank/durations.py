@@ -1,7 +1,5 @@
 """Parses and formats durations: numbers with units, such as 90s, 1h30m, 7d or 1y6mo."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -23,8 +23,6 @@ CinderbankError
 An unknown exception counts as Retryable. An error is Permanent only when that is proven.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 

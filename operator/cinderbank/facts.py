@@ -4,12 +4,10 @@ They are frozen. Statuses are those of Cinder and Glance, verbatim. Volumes and 
 Cinder, and images in bytes, as in Glance. Times are in UTC and have a time zone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Generic, NamedTuple, NewType, TypeVar
+from typing import NamedTuple, NewType
 
 from cinderbank.errors import CinderbankError
 
@@ -363,11 +361,8 @@ class JobAbsent:
     """There is no job: none was started, or a restart of the operator ended it."""
 
 
-ProgressT = TypeVar("ProgressT", covariant=True)
-
-
 @dataclass(frozen=True, slots=True)
-class JobRunning(Generic[ProgressT]):
+class JobRunning[ProgressT]:
     progress: ProgressT | None
     """None until the job reports some."""
     moved_at: datetime | None = None

@@ -1,7 +1,5 @@
 """Writes YAML that means the same to kubectl as to PyYAML: manifests, CRDs and kubeconfigs."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@ A restore marks its volume with Cinder metadata. Every backup of that volume sto
 followed in a bank alone, at any site.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Collection, Mapping

@@ -1,8 +1,6 @@
 """Writes log lines to stderr, as JSON or text, with the object that they concern and without secrets. Our code logs no
 secrets; the redaction is a second line of defense, for messages of SDKs and clouds."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """Reads and merges nested mappings, such as JSON and YAML documents."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Gauges about custom resources are computed at each scrape, so they are right at 
 label values is limited: only BackupBanks and policies appear by name.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any

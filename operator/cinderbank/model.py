@@ -5,8 +5,6 @@ Reading is lenient: unknown fields are dropped, because an older operator may me
 `model_validate` creates the model from the dataclass, and `to` converts it back.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Callable, Container, Iterable
@@ -14,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cache
-from typing import Annotated, Any, ClassVar, Final, Literal, Self, TypeVar
+from typing import Annotated, Any, ClassVar, Final, Literal, Self
 
 from pydantic import (
     AfterValidator,
@@ -39,8 +37,6 @@ from cinderbank import facts
 from cinderbank.docstrings import inherit_docstrings
 from cinderbank.durations import read_duration
 from cinderbank.errors import BrokenInvariant, InvalidSpec
-
-T = TypeVar("T")
 
 CEL_RULES_KEY = "x-kubernetes-validations"
 
@@ -101,7 +97,7 @@ class ApiModel(BaseModel):
         """Return the JSON that Kubernetes expects: camelCase names and no nulls."""
         return self.model_dump(mode="json", by_alias=True, exclude_none=True)
 
-    def to(self, kind: type[T]) -> T:
+    def to[T](self, kind: type[T]) -> T:
         """Convert to a dataclass whose fields have the same names."""
         found: T = type_adapter(kind).validate_python(self.model_dump())
         return found

@@ -1,7 +1,5 @@
 """The HTTP server for the liveness and readiness probes, and for the metrics."""
 
-from __future__ import annotations
-
 import logging
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The system resources of a process: the clock, random IDs, and private temporary files."""
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

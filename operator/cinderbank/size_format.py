@@ -1,7 +1,5 @@
 """Formats the sizes in text for people."""
 
-from __future__ import annotations
-
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 

@@ -1,7 +1,5 @@
 """Turns the files and Secrets of users into text: UTF-8, or UTF-16 with a byte order mark, with any line ends."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Formats the times in text for people (tables, plans, messages, conditions and Events), and reads recorded ones."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, tzinfo
 
 
@@ -23,5 +21,5 @@ def parse_time_or_none(value: object) -> datetime | None:
     try:
         found = datetime.fromisoformat(value)
         return found.astimezone(UTC) if found.tzinfo is not None else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

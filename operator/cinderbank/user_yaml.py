@@ -4,8 +4,6 @@ A few lines of aliases can expand to gigabytes, so the limits are checked before
 the content, which may be a secret. Libraries get the loaded values, never the user's file.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter
@@ -176,7 +174,7 @@ def _open_loader(text: str, where: str, *, ignores_tags: bool) -> Iterator[_Limi
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         raise InvalidSpec(f"{where} is not YAML: line {line}: it has a control character") from None
-    except (ValueError, LookupError, AttributeError, OverflowError, RecursionError):  # as for the date 2026-13-01
+    except ValueError, LookupError, AttributeError, OverflowError, RecursionError:  # as for the date 2026-13-01
         raise InvalidSpec(
             f"{where} has a value that is not a valid number, date or boolean; put it in quotes"
         ) from None

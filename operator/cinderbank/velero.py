@@ -4,8 +4,6 @@ Objects that the operator recreates by itself have it, because a restored copy w
 credentials. We never add it to a restored PVC or a VolumeBackup, because Velero may have the only backup of these.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 EXCLUSION_LABEL = "velero.io/exclude-from-backup"

@@ -5,8 +5,6 @@ A part replaces only its own results in docs/benchmarks.json, so it can be run b
 started is ended, also after Ctrl-C.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -5,8 +5,6 @@ is a process of its own. API server, cloud and S3 store are stand-ins in this pr
 the operator is measured. A second case has two teams, of which one has thousands of broken objects.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import tempfile

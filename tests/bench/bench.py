@@ -1,7 +1,5 @@
 """Runs one part of the benchmark. A failed measurement does not stop the others."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess
@@ -182,7 +180,7 @@ def commit() -> str:
     try:
         head = _git("rev-parse", "--short=12", "HEAD")
         return head + ("+" if _git("status", "--porcelain", "--untracked-files=no") else "")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"
 
 

@@ -3,8 +3,6 @@
 No bank, no operator, no check: what is slower than this is ours, the rest is Cinder's and Glance's.
 """
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from collections.abc import Callable

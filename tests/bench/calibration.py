@@ -3,8 +3,6 @@
 Repeated before, between and after the measurements; how far apart the times are is the noise.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 import zlib

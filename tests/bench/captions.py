@@ -1,7 +1,5 @@
 """Says in which run, and on which machine, the rows of a table were measured."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@
 backups follow its last full backup.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

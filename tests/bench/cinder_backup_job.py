@@ -1,7 +1,5 @@
 """Measures a backup and a restore with Cinder's own backup service and its S3 driver."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Runs cinder-backup's driver on a disk that is a file, without the services around it, and counts what it stores."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Measures a backup and a restore with cinderbank, from the custom resource to `Completed`."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

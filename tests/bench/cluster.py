@@ -5,8 +5,6 @@ To profile one size, run `python -m tests.bench cluster --quick --only namespace
 profiler to the pid that it prints: `py-spy record --gil --nonblocking --format raw --output FILE --pid PID`.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Computes the figures of parts `cluster` and `recovery`, by their names in the JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """The servers of parts `cluster` and `recovery`. They count requests, and use as little of the machine as possible."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """What parts `cluster` and `recovery` share: a site with one version of cinderbank, and the measurement of a step."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

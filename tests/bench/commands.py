@@ -4,8 +4,6 @@
 the method.
 """
 
-from __future__ import annotations
-
 import filecmp
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Gives the tools of part `commands` earlier backups, in seconds. Their own commands would take a quarter of an hour."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import tempfile

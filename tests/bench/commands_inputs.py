@@ -1,7 +1,5 @@
 """Makes the disks of part `commands`, and their changes, from a seed."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The names under which part `commands` stores its results, and which tool runs what."""
 
-from __future__ import annotations
-
 from tests.bench.names import BORG, RESTIC
 
 RELEASE = "cinderbank 0.6.0"

@@ -4,8 +4,6 @@ Each tool has a repository, and a second one with another key for its copies. Th
 DISK, and its folder names its volume.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -4,8 +4,6 @@ ru_maxrss is of no use for memory: that of a child begins at its parent's peak. 
 again and again while the process lives.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import threading
@@ -91,7 +89,7 @@ class Watch(threading.Thread):
             if entry.isdigit() and entry not in self._others:
                 try:
                     peaks_kib += self._look_at(Path("/proc", entry))
-                except (OSError, ValueError, LookupError):
+                except OSError, ValueError, LookupError:
                     continue  # it ended while it was looked at
         self._peak_kib = max(self._peak_kib, peaks_kib)
         if peaks_kib:

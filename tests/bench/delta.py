@@ -3,8 +3,6 @@
 Each tool backs up the volume once for all rounds. The first failure ends the part, so cinder-backup comes last.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Each method does at once what is not to be measured, and returns the shell command that is. A restore ends with a flush.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Part `far`: the data path to a store that is 80 ms away, beside rclone and restic. It needs no rig."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Computes the few numbers that are compared between releases."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

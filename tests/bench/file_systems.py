@@ -1,7 +1,5 @@
 """Makes sparse disks with a real file system and the files of a Debian guest. Nothing is mounted."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Part `files`: what `files get` fetches for one small file, and the speed and memory of `bank serve`. Needs no rig."""
 
-from __future__ import annotations
-
 import filecmp
 import os
 import random

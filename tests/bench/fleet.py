@@ -1,7 +1,5 @@
 """Part `fleet`: twelve volumes ordered at once, beside cinder-backup with zstd. The time is until the last one is done."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from dataclasses import replace

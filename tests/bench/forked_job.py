@@ -1,7 +1,5 @@
 """Runs `cinderbank job` in a process that is forked after the imports, which take most of a small job's time."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import multiprocessing

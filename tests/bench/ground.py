@@ -1,7 +1,5 @@
 """Starts the parts of the rig that a benchmark needs, and stops them afterwards."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Part `growth`: does the time depend on the size of a volume, or on how much of it is used?"""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

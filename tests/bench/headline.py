@@ -1,7 +1,5 @@
 """Part `headline`: the table of the README, with all transports and cinder-backup in one run of about an hour."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import ExitStack

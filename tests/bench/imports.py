@@ -4,8 +4,6 @@ It needs no rig, and root only to install borg if that is missing. Each tool has
 durable, and is timed as a whole process. The file was just written, so it is in the page cache for all of them.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

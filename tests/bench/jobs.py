@@ -3,8 +3,6 @@
 It needs only the rig's Kubernetes. Cloud, S3 store and node are stand-ins in this process.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

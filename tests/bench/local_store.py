@@ -1,7 +1,5 @@
 """A MinIO of the benchmark's own on loopback, for the parts that need no rig."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import socket

@@ -4,8 +4,6 @@ The product's own backup runs against a MinIO bucket with object lock. The write
 store does not, so every lock is in its future and none ends.
 """
 
-from __future__ import annotations
-
 import base64
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Describes the machine of a benchmark: processor, memory, kernel and system."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

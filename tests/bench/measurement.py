@@ -1,7 +1,5 @@
 """The data types for one measurement and for the results of a part."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from statistics import median

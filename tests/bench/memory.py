@@ -1,7 +1,5 @@
 """Part `memory`: measures the peak memory of transfers, with generated volume contents."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

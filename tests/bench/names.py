@@ -1,7 +1,5 @@
 """Names under which results are stored. The report finds them by these names."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 FULL, INCREMENTAL, RESTORE = "backup", "incremental, nothing changed", "restore"

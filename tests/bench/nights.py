@@ -3,8 +3,6 @@
 A workload is recorded once, below .bench/. What the peers store of it is kept with it: neither depends on our code.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

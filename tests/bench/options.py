@@ -1,7 +1,5 @@
 """The options of `make bench`, which compares cinderbank with other backup programs."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

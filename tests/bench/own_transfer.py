@@ -1,7 +1,5 @@
 """Measures `cinderbank job` (backup) and `cinderbank bank export` (restore) without an operator."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

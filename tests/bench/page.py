@@ -1,7 +1,5 @@
 """Part `page`: how long a person waits for `cinderbank ui`, with a real API server and a real browser."""
 
-from __future__ import annotations
-
 import base64
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """Part `path`: compares the data path from Glance to S3 and back with other tools."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

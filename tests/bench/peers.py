@@ -3,8 +3,6 @@
 The results are saved after each turn, and the most important turns come first, so a run may be interrupted.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Draws the plots of docs/benchmarks.md as SVG files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import accumulate
 from pathlib import Path

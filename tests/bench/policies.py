@@ -6,8 +6,6 @@ makes get no farther than to say so; the bench itself says that they are Complet
 that has them. What deletes cost is measured in memory (tests/bench/policy_scale.py).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

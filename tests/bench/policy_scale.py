@@ -4,8 +4,6 @@ CPU is theirs (what the stand-ins take is measured apart and taken off), and eve
 is counted. No S3, no Keystone, no threads. Part `policies` of the bench has the rest.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Reads volumes with Ceph's own `rbd` command: as the limit of any backup, and to compare them."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Keeps the blocks of a disk that changed in each night, so that every tool and every run gets the same bytes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

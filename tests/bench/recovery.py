@@ -4,8 +4,6 @@ It has the servers of part `cluster`, and is profiled in the same way. `--only s
 versions, and `--only large` the largest without the baseline. prose.py has the method.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

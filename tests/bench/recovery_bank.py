@@ -1,7 +1,5 @@
 """Fills the bucket for part `recovery` with the code of a backup Job. An operator would take half an hour for that."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

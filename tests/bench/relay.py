@@ -5,8 +5,6 @@ at most one window of bytes that are not acknowledged. A new connection costs on
 start, and no limit for all connections together.
 """
 
-from __future__ import annotations
-
 import mmap
 import select
 import socket

@@ -1,7 +1,5 @@
 """Writes docs/benchmarks.md and docs/benchmarks.json from the stored results."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 It counts only bytes, so the load of the machine does not matter. One cloud and one operator serve both sites.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager

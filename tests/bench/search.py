@@ -1,7 +1,5 @@
 """Part `search`: the requests and the memory that it takes to find backups in a large bank."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import time

@@ -1,7 +1,5 @@
 """Runs and measures shell commands, and leaves nothing of them behind."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

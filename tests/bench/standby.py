@@ -3,8 +3,6 @@
 Each tool backs up a volume once for all rounds. The first failure ends the part, so the longest case comes last.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The tables and figures of docs/benchmarks.md. Each part has a function that fills the blanks of its text in prose.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial

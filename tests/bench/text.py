@@ -1,7 +1,5 @@
 """Part `text`: the size and the speed of a first backup of source code, logs and a database. It needs root only."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.bench import cinder_driver, imports, names, nights, recording

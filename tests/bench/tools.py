@@ -4,8 +4,6 @@ Every one reads the same image by HTTP from the same Glance, and all but borg (w
 to the same S3 server. Commands get secrets through their environment and files, never as arguments.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field

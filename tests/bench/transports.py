@@ -1,7 +1,5 @@
 """Part `transports`: Device and Glance with the volumes of part `ceph`, for benchmarks.json only."""
 
-from __future__ import annotations
-
 from tests.bench import fleet, names
 from tests.bench.bench import Bench
 from tests.bench.cinderbank_job import CinderbankJob

@@ -1,7 +1,5 @@
 """The versions of cinderbank that benchmarks compare: this clone, and releases from git."""
 
-from __future__ import annotations
-
 import compileall
 import sys
 import tempfile

@@ -3,8 +3,6 @@
 Each section has its own store, and saves its results. Only the last one needs the rig, and starts it.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -3,8 +3,6 @@
 The Job copies a backup between two banks. That needs no volume, and holds the buffers of a restore and of a backup.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from contextlib import closing

@@ -3,8 +3,6 @@
 The CPU costs nothing here, and all chunks have the same size. Connections share a full link equally.
 """
 
-from __future__ import annotations
-
 import random
 from contextlib import ExitStack
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A relay on loopback that notes each HTTP request on its way to a store, so that no count relies on the client."""
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import threading

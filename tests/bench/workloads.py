@@ -4,8 +4,6 @@
 needs root, and a mount namespace of its own. The amounts are for a disk of 1 GiB.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import random

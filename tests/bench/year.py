@@ -5,8 +5,6 @@ nothing but the index. After the recorded nights their changes come again, each 
 same chunks: in their old places they would change nothing.
 """
 
-from __future__ import annotations
-
 import filecmp
 import json
 import os

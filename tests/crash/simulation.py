@@ -1,11 +1,9 @@
 """Runs backups and restores on fakes, tick by tick, and can kill the operator before and after every effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import product
-from typing import Any, TypeVar
+from typing import Any
 
 from cinderbank.backup.reconcile import BACKUP
 from cinderbank.errors import CinderbankError
@@ -26,7 +24,6 @@ from tests.fakes.key_manager import FakeKeyManager
 from tests.fakes.records import FakeObject
 from tests.fakes.transfers import FakeTransfers
 
-T = TypeVar("T")
 TICKS_AT_MOST = 600
 OPERATOR_RESTART_SECONDS = 2.0
 
@@ -123,7 +120,7 @@ def scratch_is_restored(simulation: Simulation) -> bool:
     return simulation.steps[-1:] == ["CancelTransfer"] and "CreateVolume" in simulation.steps
 
 
-def every(stride: int, cases: Iterable[T]) -> list[T]:
+def every[T](stride: int, cases: Iterable[T]) -> list[T]:
     """Every `stride`-th case, and at least one: all of them for 1. See `tests.sweeps.sample_and_all`."""
     found = list(cases)
     return found[min(stride, len(found)) // 2 :: stride]

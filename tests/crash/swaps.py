@@ -1,7 +1,5 @@
 """An application with claims, and the restores that swap its volumes. Its controller acts before each read."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """A backup is interrupted at every effect: it still ends with one sealed backup, and nothing temporary is left."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

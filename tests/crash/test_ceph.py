@@ -1,8 +1,6 @@
 """Backups, restores and drills with the Ceph transport are interrupted at every effect, and fall back to other
 transports. Nothing is left, and no edited status makes a job open an image that is not the run's own."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import replace

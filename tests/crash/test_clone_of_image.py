@@ -1,7 +1,5 @@
 """Restores on Ceph, where the new volume is a clone of the image, so that Glance cannot delete the image yet."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

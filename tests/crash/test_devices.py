@@ -1,8 +1,6 @@
 """Backups, restores and drills with a device are interrupted and canceled at every effect. Nothing is left, and no
 unfinished volume has the name of a restored one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta

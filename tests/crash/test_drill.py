@@ -1,7 +1,5 @@
 """A restore drill is interrupted at every effect: its volume and image are deleted, and differences are reported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Backups of encrypted volumes are interrupted at every effect: no copy of a key is left in the cloud."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Errors of the cloud and the bank: each is retried, or the object fails with a reason and is cleaned up."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

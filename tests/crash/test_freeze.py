@@ -1,7 +1,5 @@
 """Pods that cannot take part in a freeze never keep the others frozen, and never pass for frozen."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Backups of a snapshot that the user named (spec.source.snapshotID): it is never deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.facts import SnapshotId

@@ -1,7 +1,5 @@
 """Cinder and Glance carry out a request long after the operator gave it up: the result is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

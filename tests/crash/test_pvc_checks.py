@@ -1,7 +1,5 @@
 """A restored claim can be used by a Pod, or the plan says why not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Backups and restores of PersistentVolumeClaims are interrupted at every effect."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

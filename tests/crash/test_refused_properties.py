@@ -1,7 +1,5 @@
 """A property or an entry of the metadata that a cloud or a bank does not take costs only itself, and the status names it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A restore is interrupted at every effect: it still ends with one correct volume, and nothing temporary is left."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

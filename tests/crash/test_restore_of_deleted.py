@@ -3,8 +3,6 @@
 The backup is deleted at every stage, and the operator is killed before and after every effect that follows.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.runs.state import Phase

@@ -1,7 +1,5 @@
 """What a restored volume inherits of its source, and what a plan says about a claim that was not recorded."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """On an array that rounds sizes up, a backup has the whole disk, and restores and drills have room for it."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.facts import GIB, MIB

@@ -1,7 +1,5 @@
 """Sets and hooks with the real reconciler, queue and statuses, on a fake cloud and fake containers."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections import defaultdict

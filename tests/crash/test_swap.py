@@ -1,7 +1,5 @@
 """Claims get restored volumes in place of their own. Whatever is interrupted, both old and new data stay."""
 
-from __future__ import annotations
-
 import pickle
 from dataclasses import replace
 from itertools import count, product

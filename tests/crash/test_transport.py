@@ -1,7 +1,5 @@
 """Auto chooses the image format once, and falls back to raw if the cloud cannot convert. Interrupted at every effect."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The operator's clock was in the future for a moment: nothing waits until that time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Backs up a volume at site A, and restores it at site B from the bank alone."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """`make demo-quick`: the real CLI and a bank in a directory, between two simulated clouds. It needs no root."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

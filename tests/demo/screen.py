@@ -1,7 +1,5 @@
 """Prints the progress of the demo on the terminal."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence

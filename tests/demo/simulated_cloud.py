@@ -1,7 +1,5 @@
 """A simulated OpenStack project whose volumes, snapshots and images have content."""
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Accounts for every MiB of the demo's volume."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

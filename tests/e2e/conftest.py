@@ -5,8 +5,6 @@ that it sees no volume, snapshot or image of the others, and its operators serve
 changes or stops the cloud is marked `alone`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

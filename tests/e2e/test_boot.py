@@ -1,7 +1,5 @@
 """A Debian guest's boot volume is backed up at A. It boots from the bank, and from the bytes that B has restored."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each test has its own namespace, bank and volumes. The node is that of `devices`, so that Device is available too.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -4,8 +4,6 @@ The Pods are never scheduled, so PostgreSQL does not run. The test reports the e
 kubelet, and writes and compares the data in the storage back end.
 """
 
-from __future__ import annotations
-
 import random
 import shlex
 from contextlib import ExitStack

@@ -3,8 +3,6 @@
 The operator is the chart's Pod, and a team has only the role `edit`.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The secrets of an undamaged ClusterBackupBank are stolen: the commands of docs/stolen-keys.md resume its backups."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from base64 import b64decode, b64encode

@@ -3,8 +3,6 @@
 They share one installation, whose bank is encrypted, locked and copied to a second bucket. Each has its own namespace.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A ClusterBackupBank in a real browser and a real Prometheus. Its operator serves all namespaces, so these run alone."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The commands for people, from `init` to a volume at the other site."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

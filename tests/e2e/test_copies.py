@@ -1,7 +1,5 @@
 """A bank is lost with its bucket: site B restores from the copies in other banks."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Transport Device on real nodes, with Nova and the Cinder CSI driver. Site A has Ceph, site B has NFS."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

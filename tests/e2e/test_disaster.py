@@ -3,8 +3,6 @@
 It runs last (conftest.py), because it kills site A and creates it again.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

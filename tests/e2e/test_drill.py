@@ -1,7 +1,5 @@
 """Restore drills on real clouds: one succeeds, one finds changed data."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Two clusters use the same site name by mistake: both operators report it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e.conftest import Running, Scene

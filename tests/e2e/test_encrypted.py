@@ -1,7 +1,5 @@
 """Backs up an encrypted volume, and restores it at another site with its key."""
 
-from __future__ import annotations
-
 import base64
 import os
 from typing import Any

@@ -1,7 +1,5 @@
 """An application moves to site B and back by the commands of the manual. On real nodes."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

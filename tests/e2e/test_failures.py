@@ -1,7 +1,5 @@
 """Failures of different kinds. Each test reads what `cinderbank describe` says, and does only that to mend it."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

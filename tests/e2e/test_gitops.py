@@ -1,8 +1,6 @@
 """A GitOps tool deletes objects or a whole namespace. Only an object with `deletionPolicy: Delete` that is deleted by
 itself takes its backup along."""
 
-from __future__ import annotations
-
 import json
 import re
 

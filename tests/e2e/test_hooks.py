@@ -1,7 +1,5 @@
 """The hooks of the sample in real Pods, with real snapshots."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

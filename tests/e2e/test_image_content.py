@@ -4,8 +4,6 @@ Cinder guesses the format of a volume from its content when it creates an image,
 see ADR 76. The expected results were measured on this rig.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

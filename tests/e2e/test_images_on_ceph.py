@@ -1,7 +1,5 @@
 """Restores where Glance keeps its images in Ceph, so that the new volume is first a clone of the image."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Installs the operator in an empty cluster with a real node, by the commands of the documentation. Then kills its parts."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A second backup stores only changes, and does not need the first one afterwards."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

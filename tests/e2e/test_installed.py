@@ -1,7 +1,5 @@
 """Installs the command as the README says: outside of the checkout, and with the newest libraries that it allows."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ The proxy in front of the S3 server (stage/gate.py) holds back a certain request
 kill happens at an exact point.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ of the dashboard returns data. `make nightly PARTS=alerts` runs this.
 Only the durations of the rules are shortened. tests/integration/test_alerts.py tests the real ones, on invented series.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

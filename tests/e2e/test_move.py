@@ -4,8 +4,6 @@ Both operators are the chart's Pods, and share an encrypted and locked ClusterBa
 only Glance. A site is lost when its operator stops; its applications keep running.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Backups between OpenStack Zed and the current release, in both directions, by the command without Kubernetes."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

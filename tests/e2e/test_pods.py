@@ -1,7 +1,5 @@
 """The installation that users run: the operator and its Jobs as Pods on a real node, with devices and a hook."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

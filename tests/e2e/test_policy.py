@@ -1,7 +1,5 @@
 """A policy with `keepLast: 1` creates a second backup and then deletes the first one."""
 
-from __future__ import annotations
-
 import json
 import os
 

@@ -1,7 +1,5 @@
 """A StatefulSet with an xfs claim and a Block claim is rolled back twice from the backups of its policy, on a real node."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

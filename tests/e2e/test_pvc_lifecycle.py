@@ -1,7 +1,5 @@
 """The whole life of a claim, on real nodes: written by a Pod at A, backed up in use, restored at B, read by a Pod there."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

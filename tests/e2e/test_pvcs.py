@@ -3,8 +3,6 @@
 There is no Nova, so no Pod can mount a volume. Data is written and compared directly in the storage back end.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

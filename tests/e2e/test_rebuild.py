@@ -1,7 +1,5 @@
 """An application from Helm comes back at another site with its data, and goes back in time. On real nodes."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Wrong input and missing resources: the message says what to do, and nothing temporary is left."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

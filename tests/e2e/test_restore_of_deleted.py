@@ -3,8 +3,6 @@
 The proxy in front of the S3 server (stage/gate.py) holds back the requests of site b until the deletion is complete.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

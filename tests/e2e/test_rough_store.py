@@ -3,8 +3,6 @@
 Each scenario has its own proxy, and all run at once, because they mostly wait.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

@@ -1,7 +1,5 @@
 """Backs up a volume at one site and restores it at the other; all bytes are equal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Restores the newest backup before a given time at the other site, without a backup id."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

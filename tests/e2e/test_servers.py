@@ -1,7 +1,5 @@
 """Servers of site A come back at site B, with a real Nova at both and the commands of docs/servers.md."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

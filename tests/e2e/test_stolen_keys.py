@@ -1,7 +1,5 @@
 """An attacker destroys a locked bank: the commands of docs/stolen-keys.md restore every backup at site B."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

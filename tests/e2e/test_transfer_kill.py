@@ -1,7 +1,5 @@
 """A transfer is killed or evicted while its operator runs: the next attempt continues from there."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

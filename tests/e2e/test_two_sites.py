@@ -1,7 +1,5 @@
 """Two operators use one bank at the same time. `make nightly PARTS=two-sites` runs it for 15 minutes."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Uses the page of `cinderbank ui` in a real browser. With CINDERBANK_WRITE_PICTURES=1 it writes the pictures of docs/ui.md."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Browses a backup in a real browser, with the real guestfish. With CINDERBANK_WRITE_PICTURES=1 it writes a picture."""
 
-from __future__ import annotations
-
 import os
 import random
 import socket

@@ -2,8 +2,6 @@
 
 It saves each situation at the size of a desktop and of a phone, in the folder `pictures` of the test environment."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 The proxy in front of the S3 server holds back a request, so that each signal comes at an exact point.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A site for a ClusterBackupBank that needs no image and no node. Data is written and read in the storage back end."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

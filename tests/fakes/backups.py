@@ -1,7 +1,5 @@
 """Writes backups into a store in memory, with the real writer. Most tests of banks start with one."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A fake of `ports.Bank` that raises an error if steps come in the wrong order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime

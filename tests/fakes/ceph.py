@@ -1,7 +1,5 @@
 """The files of a Ceph cluster that nothing connects to."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

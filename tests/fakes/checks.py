@@ -1,7 +1,5 @@
 """A fake of the job that checks a bank. The test decides how it ends."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A fake of Cinder: requests take time, answers get lost, and wrong statuses are refused."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A fake of the PersistentVolumeClaims of a namespace, including what Kubernetes and the CSI driver do."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 

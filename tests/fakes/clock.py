@@ -1,7 +1,5 @@
 """A clock that only a test moves, and ids that are the same in every run."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from cinderbank.facts import BackupId

@@ -4,8 +4,6 @@ As in a real cloud, changes take time: they happen when the test advances the cl
 test can follow the data from the source to the restored volume.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 

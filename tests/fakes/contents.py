@@ -4,8 +4,6 @@
 with such a volume was measured on the rig (cinder 29, glance 33); see ADR 76.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The context of the reconcilers, with an API server in memory."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Creates two banks in memory, and copies backups from one to the other."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any

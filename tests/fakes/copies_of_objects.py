@@ -1,7 +1,5 @@
 """Deletes the second copies (bank/store/redundancy.py) in a bank, so that tests of damage are not saved by them."""
 
-from __future__ import annotations
-
 from cinderbank.bank import layout
 from tests.fakes.object_store import MemoryStore
 

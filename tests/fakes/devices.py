@@ -1,7 +1,5 @@
 """A fake of the cluster's storage: claim and PersistentVolume, and the CSI driver that attaches their volume."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from cinderbank.errors import CinderbankError, Conflict

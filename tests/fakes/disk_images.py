@@ -1,7 +1,5 @@
 """Creates and reads VDI and qcow2 images."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """A store in memory that counts requests, and how many of them have to wait for each other."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor, Future

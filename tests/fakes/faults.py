@@ -4,8 +4,6 @@ Every fake calls `effect` for each of its effects. They are numbered, so that a 
 after the n-th one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A fake of Glance, whose images contain a short text."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cinderbank.errors import Conflict

@@ -4,8 +4,6 @@ After an interrupted PUT the image stays queued; after a complete one it is acti
 `unauthorized_next_puts` answers 401 after a part of the body, and the session sends it again, as keystoneauth does.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from dataclasses import dataclass, field

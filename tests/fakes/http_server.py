@@ -1,7 +1,5 @@
 """The base of the fake HTTP servers."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

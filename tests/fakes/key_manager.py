@@ -1,7 +1,5 @@
 """A fake of Barbican."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cinderbank.errors import SourceGone

@@ -1,7 +1,5 @@
 """The application credentials of Keystone. tests/e2e/test_init.py has the same cases on the real one."""
 
-from __future__ import annotations
-
 import uuid
 
 

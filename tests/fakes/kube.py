@@ -3,8 +3,6 @@
 It has the methods of `kube.client.KubeApi` that the operator uses. tests/integration runs on a real API server.
 """
 
-from __future__ import annotations
-
 import copy
 import marshal
 import re

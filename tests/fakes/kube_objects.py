@@ -1,7 +1,5 @@
 """A fake of the Kubernetes API for objects of one kind."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 Only what the operator asks for, and without validation: tests/integration has the real one.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Kubeconfig files, and what kubectl makes of several of them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

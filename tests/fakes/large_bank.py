@@ -1,7 +1,5 @@
 """A bank of many thousand backups that takes little memory: a manifest or a seal is made when it is asked for."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

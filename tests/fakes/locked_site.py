@@ -1,7 +1,5 @@
 """A site that backs up one volume into a bank with locks, with the real transfer, and the thief of its keys."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Creates thousands of backups without chunks, for tests of listings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """What an NBD client sends, and a reader of the answers. Written from the protocol, without the server's constants."""
 
-from __future__ import annotations
-
 import io
 import struct
 

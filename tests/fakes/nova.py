@@ -1,7 +1,5 @@
 """A fake of Nova."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """An object store in memory that can fail at a chosen request."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Pods in the API server in memory, with a model of kube/hook.sh. tests/unit/kube/test_hooks.py runs the real script."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The quotas of the fake Cinder. tests/contract/openstack/test_quota.py compares them with those of the real one."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from cinderbank.errors import OverQuota

@@ -1,7 +1,5 @@
 """One custom resource in memory, with the status that a tick reads and writes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Any
 

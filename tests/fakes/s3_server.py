@@ -4,8 +4,6 @@ A test adds a rule for each difference: `server.rules.append(full())`. Before an
 `signatures.fault_of`. Like OpenStack Swift, the server ignores subresources that it does not know, such as `?retention`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 import threading

@@ -4,8 +4,6 @@ AWS refuses an unsigned `x-amz-*` or `Content-MD5` header, and Ceph RGW 19.2.6 a
 module refuses every unsigned header except those that proxies change. It shares no code with the client.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """An OpenStack project on loopback that completes every request at once. It supports whole backups, and has no quota."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import uuid

@@ -1,7 +1,5 @@
 """Backs up one volume several times with the real change tracking, from a storage system in memory."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import dataclass, field, replace

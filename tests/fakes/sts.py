@@ -1,7 +1,5 @@
 """Rules for `S3Server`: a store that accepts only some keys, and a Security Token Service that issues them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Watches the system calls of a directory bank, and kills a forked process before one of them."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

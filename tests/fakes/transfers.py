@@ -1,7 +1,5 @@
 """A fake of transfer jobs. They take as long as the test's clock says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

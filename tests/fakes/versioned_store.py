@@ -1,7 +1,5 @@
 """A store in memory with versions and object lock. tests/contract/bank/test_locks.py compares it with real ones."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

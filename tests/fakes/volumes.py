@@ -1,7 +1,5 @@
 """Backs up one volume several times with the real transfer, on a fake store and a fake Glance."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 

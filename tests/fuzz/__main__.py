@@ -4,8 +4,6 @@ With atheris (dependency group `nightly`) code coverage guides the inputs. Witho
 random, with a seed that is printed. An input that causes a bug is written to a file.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import importlib.util

@@ -1,7 +1,5 @@
 """Changes valid samples slightly, to get inputs that are nearly valid."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from random import Random
@@ -62,7 +60,7 @@ def _field(body: bytes, samples: Sequence[bytes], random: Random) -> bytes:
         return _flip(body, samples, random)
     try:
         document = json.loads(body[start:])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return body
     _change(document, random)
     return body[:start] + json.dumps(document).encode()

@@ -1,7 +1,5 @@
 """The parsers to fuzz, each with valid samples."""
 
-from __future__ import annotations
-
 import io
 import json
 import tempfile

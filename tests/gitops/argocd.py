@@ -5,16 +5,14 @@ Argo CD uses Lua 5.1 (gopher-lua) with the libraries base, package and table, an
 no script is called.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
+from lupa import lua51
 
 FOLDER = Path(__file__).resolve().parents[2] / "deploy" / "gitops" / "argocd"
 HEALTH = "resource.customizations.health."
@@ -27,10 +25,6 @@ package.loaded.os, package.preload.os = nil, function() return {time = time, dat
 os, io, string, math, debug, coroutine = nil, nil, nil, nil, nil, nil
 dofile, loadfile = nil, nil
 """
-
-
-def _lua51() -> Any:
-    return pytest.importorskip("lupa.lua51", reason="lupa, which runs Lua, has no wheel for this Python")
 
 
 @cache
@@ -81,7 +75,7 @@ def _cleaned(made: Any, found: Any) -> Any:
 
 def run(script: str, found: Mapping[str, Any]) -> Any:
     """What the script returns, as JSON values. Raises LuaError."""
-    lua = _lua51().LuaRuntime(register_eval=False, register_builtins=False, unpack_returned_tuples=True)
+    lua = lua51.LuaRuntime(register_eval=False, register_builtins=False, unpack_returned_tuples=True)
     lua.execute('getmetatable("").__index = nil')
     lua.execute(SANDBOX)
     lua.globals().python = None
@@ -99,7 +93,7 @@ def _to_lua(lua: Any, value: Any) -> Any:
 
 def _from_lua(value: Any) -> Any:
     """As gopher-json does: a table with a first element is a list, and so is an empty one."""
-    if _lua51().lua_type(value) != "table":
+    if lua51.lua_type(value) != "table":
         return value
     items = dict(value.items())
     if not items or 1 in items:

@@ -5,8 +5,6 @@ that runs the reconciler of the kind on fakes and returns a Recorded for each si
 the kind in deploy/gitops. Statuses must come from our code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cache
 

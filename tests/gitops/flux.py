@@ -5,8 +5,6 @@ that is true decides, in the order inProgress, failed, current; if none is, the 
 field of the object is a variable.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from functools import cache

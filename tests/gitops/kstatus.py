@@ -15,8 +15,6 @@ An object that is not well formed (a generation that is no number, conditions th
 error there, and raises here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """One recorded custom resource, and the health that GitOps tools must show for it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

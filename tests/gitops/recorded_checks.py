@@ -1,7 +1,5 @@
 """Records BankChecks in every situation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

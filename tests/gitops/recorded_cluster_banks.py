@@ -1,7 +1,5 @@
 """Records ClusterBackupBanks, with the conditions from the functions that the reconciler uses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankStatus, PvcEntry

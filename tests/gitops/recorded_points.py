@@ -1,7 +1,5 @@
 """Records RecoveryPoints of readable, unreadable and damaged backups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cinderbank.api.recovery_point import point_status

@@ -1,7 +1,5 @@
 """Records VolumeBackupPolicies in every situation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ Every tick is recorded with the status that the operator would write. The expect
 a person has to act, from the situation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Records VolumeStandbys in every situation. The reconciler's status functions get the facts of each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta

@@ -34,7 +34,7 @@ class Policy:
     has_hooks: bool = False
     has_volume_group: bool = False
     selects_servers: bool = False
-    stands_in_for: "Policy | None" = None
+    stands_in_for: Policy | None = None
     runs: int = 0
 
 

@@ -6,8 +6,6 @@ wrong, and never writes zeros in place of a missing chunk.
     read_bank.py DIRECTORY SITE BACKUP OUTPUT [KEY_FILE ...]
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Installs deploy/ at site A of the rig, and gives tests the API with the rights of the operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 The operator's requests are dry runs, so all tests see the same objects.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

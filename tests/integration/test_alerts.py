@@ -1,7 +1,5 @@
 """Runs the alerts in Prometheus' own test program, and renders what the chart makes of them."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests RecoveryPoints with a real operator, a real API server and a real S3 server."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests CRDs and samples on a real API server."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The releases come from the history of the repository. No Pod starts: this is about what the API server accepts and allows.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Repeats with kubectl what Argo CD and Flux do with our objects, on a real API server."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Sequence

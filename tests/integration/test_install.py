@@ -1,7 +1,5 @@
 """Runs the installation commands of the docs with a real Helm and a real API server."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

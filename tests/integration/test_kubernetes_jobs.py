@@ -3,8 +3,6 @@
 The rig has no kubelet, so a StandInNode runs the Pods as processes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Runs the operator as a process with the rights of deploy/, on a real API server."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests policies on a real API server, with the rights of the operator. The cloud is in memory."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from datetime import UTC, datetime

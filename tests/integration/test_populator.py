@@ -3,8 +3,6 @@
 No cloud or bank is needed: each restore waits for its credentials.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What the operator and users may do with deploy/cinderbank.yaml alone, asked of a real API server."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.api.kinds import RESOURCES

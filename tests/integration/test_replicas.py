@@ -1,7 +1,5 @@
 """Two operators run in one namespace: only one works, and the other takes over."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The hooks of the sample with the real hook.sh and real servers on this machine. tests/e2e/test_hooks.py has Pods."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

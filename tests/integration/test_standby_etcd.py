@@ -4,8 +4,6 @@ The real operator runs on a fake cloud in simulated time, so that the update tak
 then repeated on a real API server, and etcd reports the size of all keys and values that it has stored.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,14 +1,11 @@
 """Writes status, finalizers and Events with the operator's rights, on a real API server."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket
 import uuid
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
-from typing import TypeVar
 
 import pytest
 
@@ -33,7 +30,6 @@ from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
 KIND = "VolumeBackup"
 MEMORY = Memory(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")
 LIMIT_SECONDS = 180.0
-T = TypeVar("T")
 
 
 @pytest.fixture
@@ -73,7 +69,7 @@ class Bench:
         )
 
 
-def again(do: Callable[[], T]) -> T:
+def again[T](do: Callable[[], T]) -> T:
     """As the operator does: read anew after a Conflict (an operator may run beside this test)."""
     for _ in range(20):
         with contextlib.suppress(Conflict):

@@ -93,7 +93,7 @@ def shared(site):
         for each in volumes:
             cleanup.callback(site.cloud.delete_volume, each)
         cleanup.callback(admin.run, "delete", "namespace,pv,secret", name, *names, "--wait=false", "--ignore-not-found")
-        team, shop, outsider = map(add_team, [site] * 3, names, (labels, labels, {}), (*volumes, None))
+        team, shop, outsider = map(add_team, [site] * 3, names, (labels, labels, {}), (*volumes, None), strict=False)
         operator = site.operator({"CINDERBANK_CSI_AUTH_URLS": site.cloud.entry["auth"]["auth_url"]})
         cleanup.callback(operator.stop)
         operator.start()

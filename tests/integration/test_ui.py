@@ -1,7 +1,5 @@
 """Runs `cinderbank ui` against a real API server, without a browser."""
 
-from __future__ import annotations
-
 import os
 
 from cinderbank.kube.paths import kind_path

@@ -3,8 +3,6 @@
 With a FOLDER, the measurements are kept there, and only the files that it lacks are measured.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import shutil
@@ -73,7 +71,5 @@ def main(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    if not hasattr(sys, "monitoring"):
-        sys.exit("Before Python 3.12, coverage distorts the times. Run: make measure-tests PYTHON=python3.13")
     with tempfile.TemporaryDirectory() as temporary:
         main(Path(sys.argv[1] if sys.argv[1:] else temporary).resolve())

@@ -1,7 +1,5 @@
 """Chooses the test files that reach the most source lines within a budget of CPU time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Runs the model: `python -m tests.model --schedules N`. `--mutants N` finds seeds that detect each missing rule."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

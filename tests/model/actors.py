@@ -1,14 +1,12 @@
 """The writers and readers of the model. Each `yield` is one request; others may run before it."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from tests.model import families, rolls
 from tests.model.place import Place, Violation
 from tests.model.store import Intent, Key, Manifest, Request, Seal, is_ok, manifest_key, volume_of
 
-Actor = Generator[Request, None, None]
+Actor = Generator[Request]
 Chain = tuple[Key, ...]
 PACK, HASHES = 50, 99
 """The numbers of these objects in an attempt."""

@@ -1,7 +1,5 @@
 """The garbage collection of the model, with the rules of bank/maintenance/references.py."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import dataclass, field
 

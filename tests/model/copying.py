@@ -1,7 +1,5 @@
 """Copies the model's bank as any tool might, and repairs an incomplete copy."""
 
-from __future__ import annotations
-
 from tests.model.actors import Actor
 from tests.model.place import Place, Violation
 from tests.model.settling import collection_at

@@ -1,7 +1,5 @@
 """Deletes backups (steps D1 to D3 of docs/adr/bank-format.md) and unfinished sessions in the model."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Runs the model in an order that a test chooses: an actor continues up to a given request."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

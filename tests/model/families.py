@@ -1,8 +1,6 @@
 """The links of the model, and the comparison of a sweep with its whole site. A place without families sends no request
 for either, as the releases before them."""
 
-from __future__ import annotations
-
 from tests.model.store import MANIFESTS, Key, Request
 
 MAX_PASSES = 5

@@ -1,7 +1,5 @@
 """The folder in which the model's bank is stored, and the backups that users were promised."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The rules of the protocol. Each can be switched off, to prove that the tests notice it (a mutant)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 

@@ -1,7 +1,5 @@
 """A store whose listings come from three replicas, each of which may get any update up to a week late."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from contextlib import contextmanager

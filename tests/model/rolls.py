@@ -1,7 +1,5 @@
 """The rolls of the model: the sessions that may still need chunks of deleted backups."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Set
 
 from tests.model.families import family_of

@@ -1,7 +1,5 @@
 """Chooses at random who continues, pauses or dies, which request arrives late, and what is copied or lost."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The garbage collection of the model where listings can be stale, as in bank/maintenance/stale_listings.py."""
 
-from __future__ import annotations
-
 from tests.model.collection import Collection, Found
 from tests.model.replicas import MAX_LAG_DAYS
 from tests.model.store import Key, Request, Roll, Tomb, is_ok, manifest_key

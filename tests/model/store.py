@@ -1,7 +1,5 @@
 """The object store of the model: lists are read page by page, and requests may arrive late."""
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Runs a command of the rig: `python3 -m tests.rig up`."""
 
-from __future__ import annotations
-
 import sys
 
 from tests.rig.cli import main

@@ -1,7 +1,5 @@
 """Installs missing Debian packages, without starting their services. Or only unpacks them."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Runs a Ceph cluster of a newer release on loopback, with three OSDs. It needs root, but no test environment."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Builds Debian trees with releases of Ceph that are newer than the machine's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.rig.chroot import Chroot, cached

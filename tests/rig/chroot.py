@@ -1,7 +1,5 @@
 """Builds a Debian system in the cache, and runs programs in it. Building needs root."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Reads the command line and runs one command of the rig."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """One Kubernetes cluster of the rig: its addresses, its certificates and its client."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -159,7 +157,7 @@ class Cluster:
     def has_default_service_account(self) -> bool:
         try:
             self.request("GET", "/api/v1/namespaces/default/serviceaccounts/default", timeout_s=10)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             return False
         return True
 

@@ -1,7 +1,5 @@
 """Runs a command with a time limit. If it fails, the error contains its output."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping, Sequence

@@ -5,8 +5,6 @@ install leaves nothing that a later call would take for one. Nothing but Python 
 conda's makers, does what the `conda` command does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

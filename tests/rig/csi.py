@@ -6,8 +6,6 @@ cluster's administrator. A Pod can mount their volumes only with the part `devic
 only wants to find a `compute` service in the catalogue.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Installing these on the machine would bring a kernel and udev, and upgrade syste
 the tree in the cache, which needs root, and prints the folder with the programs that run in it.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -4,8 +4,6 @@ Each node (node.py) is a Nova server of its site's first project. It runs the no
 (csi-node.sh), and external-attacher joins the controller side (csi.py).
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

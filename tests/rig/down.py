@@ -1,7 +1,5 @@
 """`down`: stops everything that this clone's rig has started, and deletes its state."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

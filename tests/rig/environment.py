@@ -1,7 +1,5 @@
 """Writes .rig/env, which gives a shell the addresses and credentials of the rig."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

@@ -10,8 +10,6 @@ only make the *next* build of a changed pin cheaper, so a CI that carries a cach
 should carry `<cache>/go` and nothing of Go's.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

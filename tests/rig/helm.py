@@ -4,8 +4,6 @@ An optional part: the test that needs it brings it up (`up(only=("helm",))`). `p
 is, without any rig, for `make manifest`.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

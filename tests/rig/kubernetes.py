@@ -7,8 +7,6 @@ Tests get a cluster by `cluster(rig, "a")`; its `kubeconfig` is the administrato
 `kubeconfig_for_service_account` gives one with exactly the rights that the RBAC of deploy/ grants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

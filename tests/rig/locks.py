@@ -1,7 +1,5 @@
 """A lock between processes, so that only one of them builds or installs the same thing."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 urllib would send even 127.0.0.1 to $http_proxy unless $no_proxy says otherwise.
 """
 
-from __future__ import annotations
-
 import http.client
 import ssl
 from collections.abc import Mapping

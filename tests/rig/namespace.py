@@ -4,8 +4,6 @@ Cinder's RBD and NFS drivers take these two from fixed places. In here they are 
 of it the machine keeps its own, and the NFS mounts that Cinder makes are not seen either.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

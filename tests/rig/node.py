@@ -11,8 +11,6 @@ The node is one service: `stop` and `kill` are a power cut, with every container
 exec the API server finds the kubelet by the name of the node, 127.0.0.1.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json
@@ -215,7 +213,7 @@ def _is_ready(cluster: Cluster) -> bool:
         return False
     try:
         node = cluster.request("GET", f"/api/v1/nodes/{ADDRESS}", timeout_s=10)
-    except (ApiError, OSError):
+    except ApiError, OSError:
         return False
     return any(each["type"] == "Ready" and each["status"] == "True" for each in node["status"]["conditions"])
 

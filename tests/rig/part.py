@@ -1,7 +1,5 @@
 """One part of the rig: what `up` does to prepare and start it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import ModuleType

@@ -1,7 +1,5 @@
 """The folders of the rig: its state inside the clone, and the cache outside of it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

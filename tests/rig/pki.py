@@ -4,8 +4,6 @@ Promise: a folder made here is complete or absent, so a start that was killed ma
 because a whole PKI then takes well under a second; ten years, because nobody renews a test rig.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterable

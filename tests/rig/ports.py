@@ -1,7 +1,5 @@
 """Chooses the ports of the rig, so that two clones on one machine use different ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import zlib

@@ -1,9 +1,7 @@
 """Says what a command will change on this machine, and what is missing for it.
 
-Standard library only, for any Python from 3.9 on.
+It needs only the standard library.
 """
-
-from __future__ import annotations
 
 import os
 import platform
@@ -18,7 +16,6 @@ from tests.rig.paths import CLONE, LONGEST_CLONE_PATH_CHARS, STATE, cache
 NEEDED_DISK_GIB = 15
 NEEDED_MEMORY_GIB = 6
 MEMORY_LIMIT = Path("/sys/fs/cgroup/memory.max")
-MINIMUM_PYTHON = (3, 11)
 CANNOT = 2
 # Optional parts that a command brings up by itself.
 OPTIONAL = {
@@ -164,19 +161,9 @@ def _available_memory_gib() -> float:
 def _python() -> list[Problem]:
     from tests.rig.openstack.installation import find_python
 
-    found: list[Problem] = []
-    if sys.version_info < MINIMUM_PYTHON:
-        found.append(
-            (
-                f"{sys.executable} is Python {platform.python_version()}",
-                "use 3.11 or newer: apt-get install python3, then /usr/bin/python3 -m tests.rig up",
-            )
-        )
     if find_python() is None:
-        found.append(
-            ("there is no Python 3.11, which Debian's Ceph modules are built for", "apt-get install python3.11")
-        )
-    return found
+        return [("there is no Python 3.11, which Debian's Ceph modules are built for", "apt-get install python3.11")]
+    return []
 
 
 def _names() -> list[Problem]:

@@ -1,7 +1,5 @@
 """Finds the processes of this rig in /proc."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator
@@ -38,7 +36,7 @@ class Process(NamedTuple):
         """The process with this number now; None when there is none."""
         try:
             return cls.parse(Path(f"/proc/{pid}/stat").read_text())
-        except (OSError, IndexError, ValueError):
+        except OSError, IndexError, ValueError:
             return None
 
     def again(self) -> Process | None:

@@ -1,7 +1,5 @@
 """Prints the progress of `up`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The rig as one object, with its ports, services and sites. Tests and commands use it."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

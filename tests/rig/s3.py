@@ -5,8 +5,6 @@ them, and for MinIO behind TLS, at any time: `ready_store(rig, "seaweedfs")` sta
 running and gives its address, keys and an existing bucket.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import ssl

@@ -1,7 +1,5 @@
 """Installs and starts the processes of the S3 servers. Their users and buckets are in s3.py."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Starts, stops and kills the processes of the rig by name."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal
@@ -204,7 +202,7 @@ class Supervisor:
         """What the service's first process wrote down when it began."""
         try:
             return Process.parse(self._pid_file(name).read_text())
-        except (OSError, IndexError, ValueError):
+        except OSError, IndexError, ValueError:
             return None
 
     def _leader(self, name: str) -> Process | None:

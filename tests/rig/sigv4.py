@@ -4,8 +4,6 @@ It does not use the operator's S3 client, because the rig must create its bucket
 because tests should not share the mistakes of the code that they test.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import ssl

@@ -3,8 +3,6 @@
 The configuration is Debian's, with `s3api` added to the pipeline. No replicator or updater runs.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -3,8 +3,6 @@
 Swift is pure Python, so each version runs with the Python and the libraries of this machine's Debian release.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

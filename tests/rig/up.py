@@ -1,7 +1,5 @@
 """`up`: starts every part of the rig, in parallel where possible."""
 
-from __future__ import annotations
-
 import fcntl
 import importlib.util
 import os

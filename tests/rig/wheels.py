@@ -4,8 +4,6 @@ Promise: `program(requirement, binary, cache)` returns a binary of exactly the p
 killed install leaves nothing that a later call would take for one.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@
 Prints the table of docs/sizing.md, or one row of it. KEPT 0 deletes no backup.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import tempfile

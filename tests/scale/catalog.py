@@ -5,8 +5,6 @@ the real API server. It prints requests, seconds and memory for ADR 33, and dele
 that it created.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

@@ -1,7 +1,5 @@
 """Checks the bank after a soak test: every promised backup is there, and nothing was deleted wrongly."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import struct

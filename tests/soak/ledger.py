@@ -1,7 +1,5 @@
 """Records which backups must be in the bank during a soak test."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections import Counter

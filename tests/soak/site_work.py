@@ -1,7 +1,5 @@
 """What one site does during a soak test: threads that back up, delete, collect and restore."""
 
-from __future__ import annotations
-
 import json
 import random
 import threading

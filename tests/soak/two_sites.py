@@ -4,8 +4,6 @@ Site a has all rights in the bucket, so that its collections may delete what sit
 that docs/security.md recommends, so that the store refuses changes to data of site a.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

@@ -1,7 +1,5 @@
 """Backs up a disk image with the real writer. The holes of its file are not read, so it may be very large."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from dataclasses import replace

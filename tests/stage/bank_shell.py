@@ -1,7 +1,5 @@
 """Runs `cinderbank bank` as a process."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

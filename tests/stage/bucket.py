@@ -1,7 +1,5 @@
 """Reads and changes the rig's bucket with the S3 SDK, without code of cinderbank."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 

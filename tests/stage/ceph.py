@@ -1,7 +1,5 @@
 """Configures the Ceph transport for a site, with keys that have the least capabilities."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.rig.openstack import ceph

@@ -1,7 +1,5 @@
 """One project at one site: creates volumes with known content, and lists what is left over."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Runs the real controller of CloudNativePG as a process, without its admission webhooks."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A site with a real node whose operator serves a ClusterBackupBank, with its administrator and its teams."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Runs the controller of another project as a process against a site's API server."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -4,8 +4,6 @@ A Pod runs the machine's Debian programs. It mounts its disk through a loop devi
 so that fsfreeze can never reach a file system of the machine.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

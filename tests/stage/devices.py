@@ -3,8 +3,6 @@
 The nodes belong to each site's first project, so use a Stage without `own_project`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

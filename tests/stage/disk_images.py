@@ -1,7 +1,5 @@
 """Volume contents that look like a disk image."""
 
-from __future__ import annotations
-
 import struct
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Runs the commands of the documentation as they are written."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

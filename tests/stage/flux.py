@@ -3,8 +3,6 @@
 In place of the source-controller, `Flux.publish` serves a tar file and names it in the status of a GitRepository.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

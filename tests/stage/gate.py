@@ -3,8 +3,6 @@
 It forwards requests unchanged, so their signatures stay valid. A request that is held back never reaches the server.
 """
 
-from __future__ import annotations
-
 import http.client
 import re
 import socket

@@ -1,7 +1,5 @@
 """Creates and controls Nova servers as a member of the project, on either of the rig's compute drivers."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ The guest keeps a file on its root disk and one on its first data volume, for wh
 file on both disks, and prints `replaced DISK: OLD-TEXT` and `stamped DISK: NEW-TEXT`. At last it prints IDLE.
 """
 
-from __future__ import annotations
-
 import shutil
 from functools import partial
 from pathlib import Path

@@ -4,8 +4,6 @@ It is the image of `make image`, which is cached until a dependency changes, wit
 files of our package and their bytecode.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """A new bucket with object lock in a real S3 server, the keys of a site under the printed policy, and an aged bank."""
 
-from __future__ import annotations
-
 import io
 import json
 import time
@@ -108,7 +106,7 @@ def aged_bank(server, *, chunks, old, young, is_encrypted, seconds):
                 end - LOCK.most_days * DAY + timedelta(seconds=1, milliseconds=night)
             )
             assert site.claim(site.back_up()).retention.until == end
-    except (CinderbankError, AssertionError):
+    except CinderbankError, AssertionError:
         if datetime.now(UTC) < end or seconds > 600:
             raise
         return aged_bank(server, chunks=chunks, old=old, young=young, is_encrypted=is_encrypted, seconds=3 * seconds)

@@ -1,7 +1,5 @@
 """Writes and compares the content of encrypted volumes with qemu-io, without dm-crypt."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager

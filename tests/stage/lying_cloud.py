@@ -1,7 +1,5 @@
 """A Keystone and a Cinder on loopback that present a volume and a snapshot of another project as the caller's own."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

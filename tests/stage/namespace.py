@@ -1,7 +1,5 @@
 """One namespace of a cluster, used through kubectl."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

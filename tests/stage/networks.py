@@ -1,7 +1,5 @@
 """Creates networks, security groups and ports in a real Neutron."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """Starts the operator as a process, with exactly the rights of deploy/."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

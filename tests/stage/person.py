@@ -1,7 +1,5 @@
 """A user who works in one namespace with the command `cinderbank`."""
 
-from __future__ import annotations
-
 import io
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """A real Prometheus that scrapes one operator, and evaluates the chart's alerts with shorter durations."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

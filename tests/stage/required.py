@@ -1,7 +1,5 @@
 """Skips tests that need the rig if it is down. In CI they fail instead."""
 
-from __future__ import annotations
-
 import os
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """The commands of docs/disaster-recovery.md, selected by their headings."""
 
-from __future__ import annotations
-
 from tests.stage.docs import block_under
 
 PAGE = "docs/disaster-recovery.md"

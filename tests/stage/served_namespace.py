@@ -1,7 +1,5 @@
 """A namespace with one PVC that a ClusterBackupBank serves, for an operator that runs as a process."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 

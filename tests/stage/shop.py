@@ -1,7 +1,5 @@
 """An application on a real node, which Helm installs from shop-chart/: PostgreSQL, a Deployment with a claim, a policy."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """One site of the rig with its cloud, cluster, bank and operator."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ and keeps 4096 bytes of its termination message. It has no images, isolation or 
 are replaced by local folders. The Job controller, garbage collection and admission are real.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import ssl

@@ -1,7 +1,5 @@
 """The applications of three teams at a site with a ClusterBackupBank. Each PVC has a StatefulSet of the same name."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """A member of a new project at one site, who works in a shell and has no Kubernetes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

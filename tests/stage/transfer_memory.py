@@ -1,7 +1,5 @@
 """Measures the peak memory of the transfer processes on this machine."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading
@@ -22,7 +20,7 @@ class TransferMemory(threading.Thread):
             for process in Path("/proc").glob("[0-9]*"):
                 try:
                     self._look(process)
-                except (OSError, ValueError, LookupError):
+                except OSError, ValueError, LookupError:
                     continue  # the process has just ended
 
     def stop(self) -> None:

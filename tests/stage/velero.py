@@ -3,8 +3,6 @@
 The server always listens on port 8080, so only one can run at a time.
 """
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """A real API server without an operator, which its user may fill and stop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

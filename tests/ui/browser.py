@@ -1,7 +1,5 @@
 """Debian's Chromium, used as a person uses it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

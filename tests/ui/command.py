@@ -1,7 +1,5 @@
 """Runs `cinderbank ui` as a process, and sends it requests without a browser."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

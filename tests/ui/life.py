@@ -368,7 +368,7 @@ def what_the_page_does_not_offer_is_refused(page):
 def result_of(function, page):
     try:
         function(page)
-    except (Exception, pytest.fail.Exception):
+    except Exception, pytest.fail.Exception:
         return traceback.format_exc()
     return "ok"
 

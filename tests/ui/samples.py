@@ -1,7 +1,5 @@
 """Objects with a status, for tests without an operator. Times are given in hours before NOW."""
 
-from __future__ import annotations
-
 import uuid
 import zlib
 from collections.abc import Sequence

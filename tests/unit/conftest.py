@@ -1,7 +1,5 @@
 """Gives each test a kubeconfig of its own, and none of the person who runs the tests. Offers a fork server."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

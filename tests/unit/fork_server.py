@@ -6,8 +6,6 @@ Anything but `-m cinderbank` is run by the real interpreter. Tests of imports, o
 start and end must not use it, nor those that run the code of another tree.
 """
 
-from __future__ import annotations
-
 import gc
 import marshal
 import os

@@ -1,7 +1,5 @@
 """Tests the files of CA certificates, which are limited in number and size."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

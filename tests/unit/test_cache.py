@@ -1,7 +1,5 @@
 """Tests the cache that is limited by number and by weight."""
 
-from __future__ import annotations
-
 from cinderbank.cache import Cache
 
 

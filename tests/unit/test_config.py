@@ -1,7 +1,5 @@
 """Tests the settings of the operator, and their reference in docs/."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Builds the site of the documentation as `make docs` does, and checks what its generator does not."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

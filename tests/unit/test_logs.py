@@ -1,7 +1,5 @@
 """Tests that secrets are removed from all log lines."""
 
-from __future__ import annotations
-
 import json
 import logging
 

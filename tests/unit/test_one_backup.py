@@ -3,8 +3,6 @@
 The operator and its transfer are the real ones; Keystone, Cinder, Glance, S3 and the API server are stand-ins.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests the HTTP server for probes and metrics, with IPv4 and IPv6."""
 
-from __future__ import annotations
-
 import socket
 import urllib.request
 

@@ -1,7 +1,5 @@
 """Tests that files with secrets are deleted, also after the operator was killed."""
 
-from __future__ import annotations
-
 import os
 import signal
 import stat

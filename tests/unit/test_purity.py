@@ -1,7 +1,5 @@
 """Tests that the rules use no clock, no random numbers, no files and no network."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 After a new run, a failure prints the text that the README must have.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

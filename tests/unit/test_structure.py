@@ -1,7 +1,5 @@
 """Tests conventions of the code base that no other tool checks."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

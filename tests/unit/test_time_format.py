@@ -1,7 +1,5 @@
 """Tests that text for people has one time format, and that the CLI reads it."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The custom resource BackupBank: the bucket in which backups are stored, and the site that writes."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Literal, Self

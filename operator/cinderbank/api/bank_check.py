@@ -1,7 +1,5 @@
 """The custom resource BankCheck: one check of the backups in a bank for lost and damaged data."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import datetime

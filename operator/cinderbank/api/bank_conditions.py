@@ -1,8 +1,6 @@
 """Derives the conditions of a BackupBank from a validation. A valid bank that is unreachable now stays usable, as
 transfers handle outages themselves. Nothing may be written to or deleted from a bank with an unexpected ID."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.bank.metadata.keyring import KeyStatus

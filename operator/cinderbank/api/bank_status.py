@@ -1,7 +1,5 @@
 """The status of a BackupBank."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

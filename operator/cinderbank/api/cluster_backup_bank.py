@@ -1,7 +1,5 @@
 """The custom resource ClusterBackupBank: a bank and a default policy for every selected namespace."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 

@@ -1,7 +1,5 @@
 """Generates the CRDs from the models. `make crds` writes them, and a test compares them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from functools import partial

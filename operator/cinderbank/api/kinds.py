@@ -1,7 +1,5 @@
 """Lists our kinds of custom resources."""
 
-from __future__ import annotations
-
 from cinderbank.api.backup_bank import BACKUP_BANK
 from cinderbank.api.bank_check import BANK_CHECK
 from cinderbank.api.cluster_backup_bank import CLUSTER_BACKUP_BANK

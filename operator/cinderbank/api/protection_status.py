@@ -1,7 +1,5 @@
 """What a ClusterBackupBank reports about the PVCs of one namespace, in the status of that namespace's BackupBank."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Annotated
 

@@ -4,8 +4,6 @@ Its texts come from the bank, where other sites write. So each text is shortened
 terminal would interpret, the operator never acts on any of them, and a restore reads the bank again.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import unicodedata

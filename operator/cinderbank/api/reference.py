@@ -4,8 +4,6 @@ A CRD repeats a type wherever it is used. The page describes it once, and links 
 A status field whose docstring begins with INTERNAL is left out, with all fields below it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass

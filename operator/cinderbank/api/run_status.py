@@ -5,8 +5,6 @@ The operator reads back only the persisted state, whose fields are named as in `
 guess could leave orphans in the cloud.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from datetime import datetime

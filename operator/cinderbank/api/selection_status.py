@@ -1,7 +1,5 @@
 """The record of how long a ClusterBackupBank has selected a namespace, in the status of that namespace's BackupBank."""
 
-from __future__ import annotations
-
 from cinderbank.model import ApiModel, Count, ShortText, Time
 
 

@@ -1,7 +1,5 @@
 """The switch that suspends the policies of a namespace at one site, and what a policy reports about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The mark that a move leaves on the BackupBank of its namespace at both sites, until it has succeeded or is reverted."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated
 

@@ -4,8 +4,6 @@ They are in the CRDs because stored objects have them. Otherwise the API server 
 checks would stop without notice. The modules named unsupported_* in controllers/ report them.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -12,14 +12,12 @@ and patterns are not checked, and an unknown enum value is returned as a string.
 To mypy a view is its model. It has only the fields of the model, not its methods; `raw_json` returns its JSON.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from enum import Enum
 from functools import cache
 from types import NoneType, UnionType
-from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from pydantic import AwareDatetime, BeforeValidator, Field, TypeAdapter
 from pydantic.fields import FieldInfo
@@ -37,23 +35,19 @@ from cinderbank.model import ApiCondition, ApiModel, Conditions, Time
 from cinderbank.runs.state import Phase
 from cinderbank.time_format import parse_time_or_none
 
-Model = TypeVar("Model", bound=ApiModel)
-Spec = TypeVar("Spec", bound=ApiModel)
-Status = TypeVar("Status", bound=ApiModel)
-
 EPOCH = datetime.fromtimestamp(0, UTC)
 """The value of a required time field that is missing."""
 
 _MAPPING = (dict, Mapping)  # the test for dict is several times faster
 
 
-def view_as(model: type[Model], value: object) -> Model:
+def view_as[Model: ApiModel](model: type[Model], value: object) -> Model:
     """Wrap JSON in a read-only view with the fields of `model`. Missing or mistyped fields read as their defaults."""
     found: Model = _view_class(model)(value if isinstance(value, _MAPPING) else {})
     return found
 
 
-def or_empty(part: Model | None, model: type[Model]) -> Model:
+def or_empty[Model: ApiModel](part: Model | None, model: type[Model]) -> Model:
     return view_as(model, None) if part is None else part
 
 
@@ -75,7 +69,7 @@ class ObjectMeta(ApiModel):
     annotations: dict[str, str] = Field(default_factory=dict)
 
 
-class ObjectView(Generic[Spec, Status]):
+class ObjectView[Spec: ApiModel, Status: ApiModel]:
     """A view of an object as the API server returns it. Its `kind` is ignored: the items of a list have none."""
 
     spec_model: type[Spec]
@@ -280,7 +274,7 @@ def _pydantic_reader(type_: Any) -> _FieldReader:
     def read(value: Any) -> Any:
         try:
             return validate(value)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return None
 
     return _FieldReader(read, NoneType)

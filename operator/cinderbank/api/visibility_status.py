@@ -1,7 +1,5 @@
 """The record of which backups a namespace may see, in the status of the BackupBank that a ClusterBackupBank gives it."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

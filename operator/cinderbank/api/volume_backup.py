@@ -1,7 +1,5 @@
 """The custom resource VolumeBackup: one backup of one Cinder volume into a bank."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The custom resource VolumeBackupPolicy: scheduled backups of many volumes, and their retention."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The custom resource VolumeRestore: one new Cinder volume from one backup."""
 
-from __future__ import annotations
-
 from collections import abc
 from dataclasses import replace
 from typing import Annotated, Any, Literal, Self

@@ -1,7 +1,5 @@
 """The custom resource VolumeStandby: Cinder volumes at a recovery site that follow the backups of another site."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated, Literal
 

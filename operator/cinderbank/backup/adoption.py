@@ -1,7 +1,5 @@
 """Lets a VolumeBackup adopt a backup that is already in the bank. This creates nothing, and takes one step."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 

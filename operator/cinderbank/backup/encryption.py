@@ -6,8 +6,6 @@ manager (Barbican). With spec.encryptedVolumes: EscrowKey the key goes into the 
 encrypts (docs/adr/0011-key-escrow.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

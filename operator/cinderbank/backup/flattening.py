@@ -8,8 +8,6 @@ So a backup creates its temporary volume after such a deletion, and is not commi
 Cinder does not show whether a backend is Ceph, so this applies to all.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

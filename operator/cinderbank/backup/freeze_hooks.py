@@ -7,8 +7,6 @@ the leader waits only seconds for an unresponsive one. A back-off of the leader'
 only FindPods is an Effect. Freeze and Thaw narrow the types of `Wait.perform`, because only a set takes these steps.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

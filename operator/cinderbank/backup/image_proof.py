@@ -15,8 +15,6 @@ the full proof follows with a new temporary volume. If the full proof fails or i
 a raw image. docs/adr/0076-vdi-images-are-proven-by-an-extension.md has the alternatives.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -38,7 +36,7 @@ from cinderbank.runs.rules import (
     throttle_delete,
     wait_for_create,
 )
-from cinderbank.runs.state import M, Memory, Phase, StepIntent, Transport, TransportChoice, required
+from cinderbank.runs.state import Memory, Phase, StepIntent, Transport, TransportChoice, required
 from cinderbank.runs.steps import DeleteVolume, Effect, FallBack, ReconcileContext, Step
 from cinderbank.runs.transport.disk_size import image_disk_bytes
 from cinderbank.runs.transport.glance import wait_until_available
@@ -183,7 +181,7 @@ class ExtendVolume(Effect):
     extra_gib: int
     old_images: tuple[ImageFacts, ...]
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         # The next upload is not a retry of the one that was measured.
         return Effect.begun(self, intents.drop(memory, intents.IMAGE), now)
 
@@ -218,5 +216,5 @@ class DeleteExtendedVolume(DeleteVolume):
 
     durable = True
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         return DeleteVolume.begun(self, intents.drop(memory, intents.IMAGE), now)

@@ -10,8 +10,6 @@ the members of a set for their volumes, and detects quota that others have used 
 | holds the snapshot of a set, or one from which data may be stored | is Stalled, and fails after `QUOTA_TIMEOUT_WITH_SNAPSHOT` |
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """What a backup observes in each reconciliation, and how its phase, conditions and progress are derived."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

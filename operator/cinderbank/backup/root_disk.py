@@ -12,8 +12,6 @@ Glance's quota cannot be reserved. After a failure, a backup therefore waits unt
 and it deletes its first image to free quota for that of the Glance transport.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -45,7 +43,7 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import M, Memory, RunObserved, required
+from cinderbank.runs.state import Memory, RunObserved, required
 from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
 from cinderbank.runs.transport.glance import UploadToImage, wait_for_import_to_end
 from cinderbank.runs.volume_properties import is_restored_property
@@ -363,7 +361,7 @@ class CreateRootImage(Effect):
 class ReplaceRootImage(UploadToImage):
     """Repeat a failed upload without Nova's image. Otherwise backups could wait for each other's Glance quota."""
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         with suppress(CinderbankError):  # Glance may refuse while the image has a clone; the clean-up tries again
             for image in context.glance.images_named(intents.root_image_name(required(memory.backup_id))):
                 # The volume may be an RBD clone of a raw image. Glance would then only move the image into Ceph's

@@ -4,8 +4,6 @@ A root disk has no type or zone in Cinder. Its backup records the type that the 
 temporary volume, so that a restore places it like any other volume, and does not depend on the cloud's defaults.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from typing import Any

@@ -30,8 +30,6 @@ Clean-up deletes the transfer, the device, and the images, volumes and snapshots
 take effect any more. If nothing was committed, it also deletes the session in the bank.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.backup.adoption import adopt_existing

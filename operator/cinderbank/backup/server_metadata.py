@@ -3,8 +3,6 @@
 It has neither user data nor metadata, because both often contain passwords. The operator never acts on it.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Collection

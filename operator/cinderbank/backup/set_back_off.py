@@ -4,8 +4,6 @@ The leader waits before it runs the hooks and, in a set that freezes nothing, al
 waits share one timer, an intent in the leader's status.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.backup.freeze_hooks import BACK_OFF_POLL_SECONDS, begin_check

@@ -21,8 +21,6 @@ A root disk gets its image only after the stage Done, and does not change the re
 long for a freeze, and Nova assists no snapshot of an NFS volume meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -75,7 +73,7 @@ from cinderbank.runs.quota import QUOTA_CACHE_TTL, Allocation, QuotaNeed
 from cinderbank.runs.quota_steps import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, reserve_quota, wait_for_quota
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import age_seconds, ensure_finalizer
-from cinderbank.runs.state import M, required
+from cinderbank.runs.state import Memory, required
 from cinderbank.runs.steps import ReconcileContext, Step, Wait
 
 LEADER_TIMEOUT = timedelta(minutes=10)
@@ -409,7 +407,7 @@ class MoveOn(Step):
 class GiveUpSet(MoveOn):
     """End a set that exceeds the quota. Reset the quota timeout, because the leader's own backup may still fit."""
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         return intents.drop(memory, TOO_SMALL_SINCE)
 
 

@@ -11,8 +11,6 @@ No member takes a snapshot before the stage Snapshotting, so nothing of the aban
 intents are in the leader's status, so the next operator continues the thaw.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import timedelta
 

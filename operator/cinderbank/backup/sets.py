@@ -4,8 +4,6 @@ A set is several backups that take their snapshots together. A backup with hooks
 `set_rules.py` decides on the steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

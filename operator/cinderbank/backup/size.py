@@ -5,8 +5,6 @@ image shows a slightly larger disk or an encryption header. Only the job sees th
 the manifest. The extension of the temporary volume (image_proof.py) does not belong to the backup.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ A resource that failed or disappeared is created again, up to `retry_limit` time
 user, so it is never recreated or deleted: if it fails or disappears, the backup fails.
 """
 
-from __future__ import annotations
-
 from cinderbank.backup.encryption import check_clone_encryption
 from cinderbank.backup.flattening import wait_for_flattening
 from cinderbank.backup.root_disk import ensure_root_image

@@ -10,8 +10,6 @@
 A Kubernetes outage delays the backup. After a permission error or any Nova error, it records less and warns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

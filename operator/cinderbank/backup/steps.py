@@ -1,7 +1,5 @@
 """The steps of a backup, each with its one effect, and the data that the rules decide on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ id: under a new one they could not be decrypted. So a new bank.json is written o
 lost one is rebuilt with its old id.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -34,7 +32,7 @@ from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReade
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing_error, list_keys
-from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
+from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest
 from cinderbank.bank.format.records import BankHeader, BaseRef, SessionIntent
 from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance import deletion
@@ -456,11 +454,16 @@ class StoredBank:
         self.open()
         return deletion.find_unfinished(self.store, self.site)
 
-    def delete_all(self, backups: Sequence[layout.CommitKey], on_deleted: Callable[[BackupId], None]) -> None:
+    def delete_all(
+        self,
+        backups: Sequence[layout.CommitKey],
+        on_deleted: Callable[[BackupId], None],
+        already_read: Sequence[Manifest] = (),
+    ) -> None:
         """Delete these backups of our site together; see `deletion.delete_all`."""
         for key in backups:
             self._require_writable_site(key.site)
-        deletion.delete_all(self.store, backups, self.keys, on_deleted)
+        deletion.delete_all(self.store, backups, self.keys, on_deleted, already_read)
 
     def find(
         self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None

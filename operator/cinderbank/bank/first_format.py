@@ -7,8 +7,6 @@
 Its JSON objects have no `sum`, which distinguishes them from those of all later releases.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ Keys are ASCII and relative to the bank's own prefix; docs/adr/bank-format.md ha
 becomes a part of a key, and again when it comes from a listing. A key that does not match is foreign and is never used.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable

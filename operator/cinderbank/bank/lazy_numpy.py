@@ -1,9 +1,8 @@
 """numpy for the modules of bank/. It is imported at its first use, so a command that reads no index starts without it.
 
-Do not use it while a module is imported: give a type alias as a string, and a dtype as a list.
+Do not use it while a module is imported: give a type alias with `type`, and a dtype as a list. `dataclass` and `NamedTuple`
+evaluate the annotations of their fields, so use such an alias there.
 """
-
-from __future__ import annotations
 
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -12,7 +11,7 @@ __all__ = ["np", "npt"]
 
 
 class _LazyModule:
-    """Unlike `importlib.util.LazyLoader` in Python 3.11, this is thread-safe."""
+    """Unlike `importlib.util.LazyLoader`, this leaves `sys.modules` alone until the first use."""
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -1,7 +1,5 @@
 """Finds out from manifests which VolumeBackups made our site's backups, for a cluster that has lost these objects."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, suppress

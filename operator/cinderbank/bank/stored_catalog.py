@@ -1,14 +1,13 @@
 """Describes backups by their manifests, and finds the newest ones for the catalog of a BackupBank. Writes nothing."""
 
-from __future__ import annotations
-
 import heapq
-from collections.abc import Set
+from collections.abc import Callable, Set
 from datetime import datetime
 from functools import cached_property
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import CinderbankError
@@ -26,10 +25,11 @@ _RankedKey = tuple[bool, listing.StartRank, PointKey]
 
 class StoredCatalog:
     """Lists and describes the backups of a bank. Others write to it, so manifest size and time are limited: a listing
-    that exceeds `LIST_SECONDS` raises `Unavailable` (BankTooSlow)."""
+    that exceeds `LIST_SECONDS` raises `Unavailable` (BankTooSlow). `on_manifest` gets each manifest that `look` reads."""
 
-    def __init__(self, bank: StoredBank) -> None:
+    def __init__(self, bank: StoredBank, on_manifest: Callable[[Manifest], None] | None = None) -> None:
         self._bank = bank
+        self._on_manifest = on_manifest
 
     @cached_property
     def _timed_store(self) -> ObjectStore:
@@ -76,6 +76,8 @@ class StoredCatalog:
             if state.is_store_failure(error):
                 raise
             return UnreadableBackup(error.reason, error.message)
+        if self._on_manifest is not None:
+            self._on_manifest(manifest)
         is_encrypted = manifest.hash_key is not None
         return ReadableBackup(manifest.description, is_encrypted, committed.seal.locked_until, manifest.fingerprint)
 

@@ -1,7 +1,5 @@
 """The markers that tell other clusters that the namespace of a bank has got a new owner."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime

@@ -3,12 +3,10 @@
 Only their commit records are left out. Every reader takes a session without one for no backup, so none needs to know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
-from itertools import compress
+from itertools import batched, compress
 
 from cinderbank import lineage
 from cinderbank.bank import layout
@@ -16,6 +14,7 @@ from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.search import BackupSearch
 from cinderbank.bank.data.damage_scope import DamageWriter
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
@@ -109,10 +108,15 @@ class VisibleBank(StoredBank):
         self._require_visible(site, backup_id)
         return self.whole.delete(site, backup_id)
 
-    def delete_all(self, backups: Sequence[CommitKey], on_deleted: Callable[[BackupId], None]) -> None:
+    def delete_all(
+        self,
+        backups: Sequence[CommitKey],
+        on_deleted: Callable[[BackupId], None],
+        already_read: Sequence[Manifest] = (),
+    ) -> None:
         for key in backups:
             self._require_visible(*key.session)
-        self.whole.delete_all(backups, on_deleted)
+        self.whole.delete_all(backups, on_deleted, already_read)
 
     def _require_visible(self, site: str, backup_id: BackupId) -> None:
         key = state.find_backup(self.whole.store, site, backup_id)
@@ -180,7 +184,7 @@ class _WithoutHidden(ObjectStore):
         return self._store.delete_many(keys)
 
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
-        for rows in interface.batched(self._store.list_keys(prefix, delimiter, start_after), _ROWS_AT_ONCE):
+        for rows in batched(self._store.list_keys(prefix, delimiter, start_after), _ROWS_AT_ONCE, strict=False):
             names = [row.key for row in rows]
             if any(self._bank.needs_manifest(key) for key in map(_commit_key, names) if key):
                 yield from compress(rows, interface.map_parallel(self._shows, names))

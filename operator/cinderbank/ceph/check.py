@@ -1,7 +1,5 @@
 """Finds out what a Ceph key may do, without changing anything, and which capabilities a key needs."""
 
-from __future__ import annotations
-
 import shlex
 import uuid
 from collections.abc import Sequence

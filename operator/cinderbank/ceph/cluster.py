@@ -1,7 +1,5 @@
 """Connects to a Ceph cluster, and translates the errors of its libraries."""
 
-from __future__ import annotations
-
 import errno
 from bisect import bisect_left
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads a ceph.conf and a keyring."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Opens the RBD image of a Cinder volume, and reads or writes it."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Calls librados and librbd through their C ABI, which is stable. Ceph's Python bindings are not on PyPI."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 from collections.abc import Callable

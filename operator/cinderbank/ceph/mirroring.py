@@ -1,7 +1,5 @@
 """Recognizes the images and the clients that belong to RBD mirroring. Functions raise OSError."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from ctypes import byref, c_size_t, c_uint64, c_void_p, sizeof, string_at

@@ -4,8 +4,6 @@ Every write raises the version of an object (doc/dev/versions.rst of Ceph). RBD'
 because they have missed changes (ceph/ceph#44483 and #52109).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack

@@ -1,8 +1,6 @@
 """Finds the RBD image of a Cinder volume by its name. Every pool is searched: only administrators see where a volume
 is, and mirroring, a forced failover or an interrupted migration leaves the same name in several pools."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from ctypes import byref, c_void_p

@@ -1,7 +1,5 @@
 """The `cinderbank` CLI. registry.py lists the commands and the module of each."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The command `cinderbank backup`."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the backup that a command reads directly from the bank, by volume, PVC, backup ID or object."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The options that give the CLI a Ceph key when it works without Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

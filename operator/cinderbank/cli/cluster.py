@@ -1,7 +1,5 @@
 """The options, connection and problem output that the commands for a cluster share."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import textwrap

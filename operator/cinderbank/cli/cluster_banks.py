@@ -1,7 +1,5 @@
 """Shows ClusterBackupBanks for `get`, `describe` and `init --cluster`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass

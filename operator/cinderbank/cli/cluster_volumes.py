@@ -1,7 +1,5 @@
 """Reads the rows of `get pvc` and `get volumes` from the objects of the cluster, without the cloud or a bank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy

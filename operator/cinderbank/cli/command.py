@@ -4,8 +4,6 @@ A command is a function with the decorator `options`. It gets its typed options 
 code; its docstring is the text of --help. Results go to stdout, everything else to stderr.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import shlex
@@ -14,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta
 from inspect import getdoc
 from pathlib import Path
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from cinderbank.cli import option_groups
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_place
@@ -23,9 +21,6 @@ from cinderbank.cli.option_types import ClusterOptions, CommandOptions
 from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.durations import DURATION_EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
-
-Options = TypeVar("Options", bound=CommandOptions)
-T = TypeVar("T")
 
 _MESSAGE_END_CHARACTERS = 400
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)
@@ -74,7 +69,7 @@ class Option:
         return self.how.get("help") == argparse.SUPPRESS
 
 
-class Command(Generic[Options]):
+class Command[Options: CommandOptions]:
     """A function, the dataclass of its options, and their declarations."""
 
     def __init__(
@@ -86,7 +81,7 @@ class Command(Generic[Options]):
         self.description = getdoc(run) or ""
 
 
-def options(
+def options[Options: CommandOptions](
     kind: type[Options], *declared: Option | Sequence[Option]
 ) -> Callable[[Callable[[Options], int]], Command[Options]]:
     """Return a decorator that declares the options of a command. Options in a list are mutually exclusive."""
@@ -168,7 +163,7 @@ def build_parser(program: str, description: str | None, declared: Sequence[Optio
     return parser
 
 
-def parse(name: str, command: Command[Options], words: Sequence[str]) -> Options:
+def parse[Options: CommandOptions](name: str, command: Command[Options], words: Sequence[str]) -> Options:
     """Return the typed options of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
     parser = build_parser(f"cinderbank {name}", command.description, command.declared)
     _refuse_unquoted_time(parser, options_of(command), words)
@@ -263,7 +258,7 @@ def duration_arg(given: str) -> timedelta:
     return found
 
 
-def argument_type(read: Callable[[str], T]) -> Callable[[str], T]:
+def argument_type[T](read: Callable[[str], T]) -> Callable[[str], T]:
 
     def convert(given: str) -> T:
         try:

@@ -1,7 +1,5 @@
 """The command `cinderbank completion`, and the completions that its script requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The command `cinderbank delete`."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The command `cinderbank describe`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict, dataclass

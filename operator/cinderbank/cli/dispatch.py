@@ -1,7 +1,5 @@
 """Runs the command that a command line names, or lists the commands of a group."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext

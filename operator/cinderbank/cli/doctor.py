@@ -1,7 +1,5 @@
 """The command `cinderbank doctor`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

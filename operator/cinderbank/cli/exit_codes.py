@@ -1,7 +1,5 @@
 """Maps errors to exit codes (docs/reference/exit-codes.md). The codes from 64 on follow sysexits.h."""
 
-from __future__ import annotations
-
 from cinderbank.errors import AuthRefused, BrokenInvariant, CinderbankError, Forbidden, InvalidSpec, Retryable
 
 OK = 0

@@ -1,7 +1,5 @@
 """The command `cinderbank get`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The typed options of `cinderbank get`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self

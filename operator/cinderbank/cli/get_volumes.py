@@ -1,7 +1,5 @@
 """`cinderbank get volumes` and `get pvc`: selects the rows, and checks the age of their backups."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict

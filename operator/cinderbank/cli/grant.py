@@ -1,7 +1,5 @@
 """The command `cinderbank grant`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.api.view import BackupBank

@@ -1,8 +1,6 @@
 """Caches the help and options of all commands, because importing them takes ten times as long as printing the help.
 `make crds` writes help_cache.json, and a test fails if it is outdated."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from functools import cache

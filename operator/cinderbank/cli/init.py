@@ -1,7 +1,5 @@
 """`cinderbank init`: creates or changes a BackupBank and its Secrets. It tries all credentials before it stores any."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """Tests the cloud credentials of `cinderbank init`, and decides what its Secret with clouds.yaml gets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The parts of `cinderbank init --cluster` that a BackupBank does not need."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ The name and the secret of a credential are chosen here, and are recorded in the
 it. A command that was killed therefore finds it again. No credential is ever deleted. docs/adr/0075 has the reasons.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The second half of `cinderbank init --failover-from`: starts the backups of the recovery site."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Chooses the Secret in which `cinderbank init` stores the encryption key of a new bank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """The S3 Object Lock setting of `cinderbank init`: proposes that of an existing bank, and asks for consent."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The typed options of `cinderbank init`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path

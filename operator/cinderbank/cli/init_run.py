@@ -1,7 +1,5 @@
 """`cinderbank init --cluster --now`: runs all policies of the cluster's bank."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime

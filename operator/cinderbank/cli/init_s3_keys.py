@@ -1,7 +1,5 @@
 """Chooses the S3 credentials that `cinderbank init` stores."""
 
-from __future__ import annotations
-
 import os
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN

@@ -1,7 +1,5 @@
 """Writes the Secrets of `cinderbank init`."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress

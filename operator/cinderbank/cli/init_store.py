@@ -1,7 +1,5 @@
 """Tests the object store for `cinderbank init`, and completes the bank's spec with what is already stored there."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Events (jobs/job.py) go to stdout, and logs to stderr. The last event is a `resu
 65 or 75. A job may be killed at any moment: a backup does not exist without its commit record, and other jobs restart.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import resource

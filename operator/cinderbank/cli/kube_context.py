@@ -1,7 +1,5 @@
 """Remembers the kubeconfig context of the running command, so that it stays on one cluster and its plans can name it."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

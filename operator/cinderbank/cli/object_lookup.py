@@ -1,7 +1,5 @@
 """Finds custom resources by the names that users type, and formats the fields that several commands show."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The command `cinderbank operator`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Sorts the options of a command into the groups that its help shows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 GENERAL = "Options"

@@ -4,8 +4,6 @@ Each command has a frozen dataclass that inherits from these, with one attribute
 inherited attribute keeps its default in a command that does not offer the option.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

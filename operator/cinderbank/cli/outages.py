@@ -1,7 +1,5 @@
 """Lets a move or a recovery wait out outages, and end with TRY_AGAIN if one lasts too long."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterable

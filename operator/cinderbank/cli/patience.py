@@ -1,7 +1,5 @@
 """Gives the stores that a command opens one `Patience`, which a signal or --timeout ends at once."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

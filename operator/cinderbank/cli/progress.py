@@ -1,7 +1,5 @@
 """Shows the progress of backups and restores while they run, and their results at the end."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Reads the rows of `get volumes` for one project: the volumes in Cinder, and then those only in the bank."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

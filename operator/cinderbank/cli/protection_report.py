@@ -1,7 +1,5 @@
 """Prints which PVCs are not protected or have diverged, and which volumes rollbacks have retained."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

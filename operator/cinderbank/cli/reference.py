@@ -1,7 +1,5 @@
 """Writes docs/reference/commands.md from the table of commands and their options."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """The table of all commands. Dispatch, help, completion and docs/reference/commands.md are derived from it. It names
 modules, so that only the chosen command is imported, and a job loads neither kopf nor the Kubernetes client."""
 
-from __future__ import annotations
-
 import gc
 import os
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The command `cinderbank resume`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The retention options, which `schedule` and `bank prune` share."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from contextlib import suppress

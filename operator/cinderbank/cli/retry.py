@@ -1,7 +1,5 @@
 """The command `cinderbank retry`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.cli import kube_context

@@ -1,7 +1,5 @@
 """The command `cinderbank schedule`."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

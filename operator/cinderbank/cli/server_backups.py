@@ -5,8 +5,6 @@ a small snapshot quota. Servers with a common multi-attach volume always share a
 that is in no set is backed up singly, so whatever happens to a server, its volumes still get a backup.
 """
 
-from __future__ import annotations
-
 import logging
 import secrets
 from collections.abc import Collection, Iterable, Iterator, Sequence

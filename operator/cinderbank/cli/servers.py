@@ -1,7 +1,5 @@
 """Shows and creates the servers of `cinderbank restore --server`. restore/project.py adds patterns."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The command `cinderbank standby`."""
 
-from __future__ import annotations
-
 import math
 import sys
 import time

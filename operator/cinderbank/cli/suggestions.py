@@ -1,8 +1,6 @@
 """Completes the commands that a message suggests, so that they can be pasted into a shell. Messages write commands in
 backticks and without the options for bank, cloud and cluster, which the CLI adds to everything that it prints."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

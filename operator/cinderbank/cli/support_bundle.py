@@ -1,7 +1,5 @@
 """The command `cinderbank support-bundle`."""
 
-from __future__ import annotations
-
 import errno
 import io
 import os

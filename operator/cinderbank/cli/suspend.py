@@ -1,7 +1,5 @@
 """The command `cinderbank suspend`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.cli.cluster import cluster_of, suggest

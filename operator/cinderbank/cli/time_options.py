@@ -1,7 +1,5 @@
 """The options --bucket-time and --as-of, and the parsers for times on the command line."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from cinderbank.cli.command import Option, argument_type

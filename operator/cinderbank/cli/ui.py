@@ -1,7 +1,5 @@
 """The command `cinderbank ui`."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

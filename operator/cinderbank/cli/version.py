@@ -1,7 +1,5 @@
 """The command `cinderbank version`."""
 
-from __future__ import annotations
-
 import argparse
 
 from cinderbank.cli.command import CLUSTER, Option, options

@@ -1,7 +1,5 @@
 """Reads what `get volumes --max-age` and `--exclude` need: the disks that exist, and whether the bank can be read."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence, Set
 from dataclasses import dataclass, field

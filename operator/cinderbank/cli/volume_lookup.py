@@ -1,7 +1,5 @@
 """Looks up the volumes that a command line names, before anything is created."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Sequence
 from dataclasses import dataclass

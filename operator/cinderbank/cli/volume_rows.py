@@ -1,7 +1,5 @@
 """The rows of `get volumes` and `get pvc`: their fields, and how they are printed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

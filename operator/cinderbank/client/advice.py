@@ -1,8 +1,6 @@
 """Reports what is wrong with an object (reasons.py), and what to do about it (docs/reference/reasons.md). The advice is
 read at run time, through the link reasons.md in this folder."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

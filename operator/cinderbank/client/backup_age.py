@@ -1,7 +1,5 @@
 """Decides whether a volume or root disk has a recent good backup, for `get volumes --max-age`. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Cancels a backup or a restore."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore

@@ -1,7 +1,5 @@
 """Reads the user's own cloud, and logs in to a cloud from the user's machine."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """One namespace of a cluster, with the permissions of the user's kubeconfig: finds, creates and polls our objects."""
 
-from __future__ import annotations
-
 import base64
 import re
 import time

@@ -1,7 +1,5 @@
 """Reports the problems of a ClusterBackupBank to an administrator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

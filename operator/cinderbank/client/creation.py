@@ -1,7 +1,5 @@
 """Creates objects so that a repeated request creates no second one."""
 
-from __future__ import annotations
-
 import secrets
 
 from cinderbank.client.cluster import Cluster

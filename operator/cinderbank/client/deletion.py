@@ -1,7 +1,5 @@
 """Deletes one of our objects, and with a backup its data in the bank. First describes what that will do."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """Finds out what restores would do, before anything is created in the cloud. The operator does that (spec.dryRun), so it
 follows the same rules as the restore, and the user needs no access to the bank or the cloud."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress

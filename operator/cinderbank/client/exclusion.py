@@ -1,7 +1,5 @@
 """Decides what `--exclude` leaves out of a whole project, so that `backup` and `get volumes` agree. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

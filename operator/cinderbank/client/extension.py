@@ -1,7 +1,5 @@
 """Asks the operator to extend the volume that a VolumeRestore has reserved for a PVC."""
 
-from __future__ import annotations
-
 from cinderbank.api.view import VolumeRestore
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.errors import InvalidSpec

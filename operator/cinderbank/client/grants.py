@@ -1,7 +1,5 @@
 """Grants a namespace the backups of earlier namespaces of its name, as an administrator. Raises CinderbankError."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 

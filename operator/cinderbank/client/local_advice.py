@@ -1,7 +1,5 @@
 """Rewords the advice for a backup or restore that runs without Kubernetes, where there are no objects to edit."""
 
-from __future__ import annotations
-
 import re
 
 LOCAL_CREDENTIALS = {"secretName": "file", "cloudName": "file"}

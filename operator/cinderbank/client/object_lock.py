@@ -1,7 +1,5 @@
 """Describes until when a backup is locked, and what that means for its deletion. Pure functions."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cinderbank.api.backup_bank import BackupBankSpec

@@ -1,7 +1,5 @@
 """Tells the flaws of completed backups that still need attention from those that a later backup has overcome."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

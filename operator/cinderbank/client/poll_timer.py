@@ -1,7 +1,5 @@
 """Spaces polls by their cost, because a list of thousands of objects also keeps the API server busy."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

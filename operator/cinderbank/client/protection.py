@@ -1,7 +1,5 @@
 """Reads the operator's verdicts on PVCs from the BackupBanks that a ClusterBackupBank maintains."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

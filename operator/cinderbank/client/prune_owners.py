@@ -1,7 +1,5 @@
 """Decides which backups `bank prune` may delete, by the table in docs/reference/policies.md#ownership."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

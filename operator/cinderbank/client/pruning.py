@@ -1,7 +1,5 @@
 """Applies the retention rules of policies to the backups of a bank, without their objects. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Sequence
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Decides whether what a status says is a problem, a wait, or nothing to mention. The tables list only exceptions, so
 an unknown reason, such as one of a newer operator, is a problem wherever a condition is not as it should be."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from cinderbank.runs.state import Phase

@@ -1,7 +1,5 @@
 """Limits how long a command waits for backups and restores that report an outage."""
 
-from __future__ import annotations
-
 import math
 import secrets
 import time

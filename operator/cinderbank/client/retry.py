@@ -1,7 +1,5 @@
 """Makes the objects that repeat failed or canceled backups and restores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Recognizes and describes the root disks and ephemeral disks of servers. They are not volumes in Cinder."""
 
-from __future__ import annotations
-
 from cinderbank.api.view import RecoveryPoint, VolumeBackup, VolumeBackupPolicy
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.facts import ServerFacts

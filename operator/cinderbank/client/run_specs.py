@@ -1,7 +1,5 @@
 """Builds the specs of VolumeBackups and VolumeRestores from a user's request. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

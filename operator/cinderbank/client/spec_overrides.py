@@ -1,7 +1,5 @@
 """Reads FIELD=VALUE into a spec. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides whether the operator has stopped updating a status. Such a status keeps its last, often healthy, values."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cinderbank.api.protection_status import MAX_REPORT_AGE

@@ -1,7 +1,5 @@
 """Builds the spec of a VolumeStandby."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta

@@ -3,8 +3,6 @@
 The switch is an annotation of the Namespace. Only the status of the policies shows that the operator obeys it.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The one grammar of times that people type, such as "yesterday 18:00". Pure functions."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
@@ -90,7 +88,7 @@ def _to_utc(given: str, parsed: ParsedTime, default_time: time) -> datetime:
             # Daylight saving time gives some times two readings. The earlier one selects no backup after the damage.
             found = min(found, wall.replace(fold=1).astimezone(UTC))
         found.astimezone()  # fails now if the time cannot be shown in the local zone
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise _time_error(given) from None
     return found
 
@@ -105,7 +103,7 @@ def _parse(given: str, now: datetime, zone: tzinfo | None, zone_of_dates: tzinfo
         return _parse_iso(text, zone_of_dates) or _parse_forms(
             _DATE_OUTPUT.sub(r"\1 \3 \2", text), now, zone, zone_of_dates
         )
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise _time_error(given) from None
 
 

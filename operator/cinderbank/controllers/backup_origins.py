@@ -3,8 +3,6 @@
 docs/gitops.md#rebuilt-clusters-and-namespaces describes when it adopts a backup or fails.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 

@@ -4,8 +4,6 @@ A reconciler reports the errors that it expects. This is for those that escape i
 or a bug. Only the conditions Ready, Reconciling and Stalled change, and the next success rewrites them.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -42,7 +40,7 @@ class ErrorReporter:
         """Call `work`, and return the seconds until the next call. Re-raise its error unless the status shows it."""
         try:
             seconds = work(key, raw)
-        except (Conflict, SourceGone):
+        except Conflict, SourceGone:
             raise
         except Exception as raised:
             error, now = as_cinderbank_error(raised), self._context.clock.now()

@@ -6,8 +6,6 @@ while its marker is kept, except for a backup without an owner that is newer tha
 stored, so an owner that comes back is protected again. No namespace owns a copy in the bank of a ClusterBackupBank.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Represents restored files as tar members, and streams them as a tar archive."""
 
-from __future__ import annotations
-
 import tarfile
 from collections.abc import Iterable, Iterator
 from decimal import Decimal

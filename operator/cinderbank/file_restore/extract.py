@@ -2,8 +2,6 @@
 outside that directory and no existing file is changed: each member is newly created, relative to a descriptor that was
 opened without following symbolic links. The result gets its final name only when it is complete."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

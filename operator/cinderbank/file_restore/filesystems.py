@@ -4,8 +4,6 @@ The guest hides some I/O errors: the kernel skips an unreadable directory block,
 Therefore every operation during which the disk had an error counts as failed.
 """
 
-from __future__ import annotations
-
 import io
 import logging
 import os
@@ -197,7 +195,7 @@ class GuestVolume:
         self._errors.clear()
         try:
             yield
-        except (GuestfishError, SourceGone):
+        except GuestfishError, SourceGone:
             if not self._errors:
                 raise
         if self._errors:

@@ -1,8 +1,6 @@
 """Runs guestfish, the shell of libguestfs, as a child process, and sends it one command at a time. All output comes
 through stdout, and ends with a random marker that the author of a file cannot predict. Names are bytes."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets
@@ -165,7 +163,7 @@ class Guestfish:
                 if not (piece := stdout.read(1 << 20)):
                     raise BrokenPipeError
                 pending = pending[-len(end) :] + piece
-        except (BrokenPipeError, FileNotFoundError, ValueError):  # the last two after `close`
+        except BrokenPipeError, FileNotFoundError, ValueError:  # the last two after `close`
             raise self._mark_failed(self._take_stderr()) from None
         # Skip stderr from before this command, which matters only if guestfish has exited.
         self._is_busy, self._handled_bytes = False, stderr_offset

@@ -3,8 +3,6 @@
 Their output is untrusted: it comes from an image and a volume that others may have written.
 """
 
-from __future__ import annotations
-
 import re
 import stat
 from collections.abc import Callable, Iterator, Sequence

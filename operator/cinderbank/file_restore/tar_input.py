@@ -1,7 +1,5 @@
 """Reads an untrusted tar stream. What passes is one tree, in which no member lies behind a symbolic link."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The interface through which `cinderbank files` reads a backup, whether libguestfs or a Pod has mounted it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Protocol
 

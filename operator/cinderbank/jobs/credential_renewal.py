@@ -3,8 +3,6 @@
 Only stored keys change, and only for a bank at the same location. The job keeps all its other settings.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Limits the memory that a job loses to heap fragmentation. The plain, compressed and encrypted forms of a chunk differ
 in size, so glibc often cannot reuse their space, and with many chunks in flight the heap keeps growing."""
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import sys

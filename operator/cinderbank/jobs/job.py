@@ -13,8 +13,6 @@ Each line is complete by itself, so a reader that starts again, or reads only th
 The last line is also the termination message of a Pod, which outlives the log; `termination_message` shortens it.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -26,7 +24,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, 
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any, Generic, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 from pydantic_core import from_json
@@ -39,7 +37,6 @@ from cinderbank.stores.s3.signed_http import S3Credentials
 
 log = logging.getLogger(__name__)
 
-K = TypeVar("K", bound=Hashable)
 
 RETRY_SECONDS = 600.0
 """An object is notified when a slot is free. Its own retries are rare, because thousands may be waiting."""
@@ -114,7 +111,7 @@ class RunningJob(NamedTuple):
 RunningJobs = Sequence[RunningJob | tuple[Hashable, Collection[str]]]
 
 
-class Slots(Generic[K]):
+class Slots[K: Hashable]:
     """Decides which objects may start a job of one kind. The runner calls it under its lock.
 
     At most `slots` jobs of one namespace run at once, and `spare` more in all, so that no namespace can hold every slot.
@@ -340,7 +337,7 @@ class JobEventReader:
                     self._outcome = self.kind.result.validate_python(event)
                 case "error":
                     self._outcome = FAILURE_ADAPTER.validate_python(event)
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             log.warning("a %s job wrote a line that is not an event", self.kind.name)
 
     def end(self, exit_code: int, how: str) -> None:

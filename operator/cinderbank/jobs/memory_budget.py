@@ -4,8 +4,6 @@ The kubelet puts the container's resources into its environment, so they include
 set. They are not in the job file, because the image of an earlier release would refuse an unknown field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

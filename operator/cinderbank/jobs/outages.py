@@ -1,7 +1,5 @@
 """Makes a transfer that an outage of the bank has ended fail as an outage, which does not count towards retryLimit."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A child gets a private folder with its job file, no Kubernetes token, and no sec
 ends when its stdin closes, and so when the operator dies. A restarted operator starts the next attempt.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil
@@ -18,7 +16,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Generic, TypeVar
+from typing import IO, Any
 
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobRunning
@@ -42,7 +40,6 @@ from cinderbank.process import write_secret_files
 
 log = logging.getLogger(__name__)
 
-K = TypeVar("K", bound=Hashable)
 
 MAX_STDERR_LINES = 5
 TERM_GRACE_SECONDS = 5.0
@@ -76,7 +73,7 @@ def job_environment(folder: Path) -> dict[str, str]:
     return {**passed, "HOME": str(folder), "TMPDIR": str(folder), **TUNING_ENV}
 
 
-class JobProcesses(Generic[K]):
+class JobProcesses[K: Hashable]:
     """Runs all jobs of one kind, as many at once as `Slots` allows. Thread-safe. Close it at the end.
 
     `on_progress` gets an object's key when its job makes progress, and `on_end` when its job has ended or a slot is

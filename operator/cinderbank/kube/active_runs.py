@@ -1,8 +1,6 @@
 """Writes into a ConfigMap how many backups and restores are not finished, and how many ClusterBackupBanks exist. An
 admission policy of the chart, which cannot read them itself, uses it to warn whoever uninstalls the operator."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection
 

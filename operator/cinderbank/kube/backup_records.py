@@ -1,7 +1,5 @@
 """Reads a `Backup` from each custom resource that describes one. Pure functions."""
 
-from __future__ import annotations
-
 import json
 
 from cinderbank import lineage

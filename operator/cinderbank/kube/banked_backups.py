@@ -1,7 +1,5 @@
 """Keeps the intact backups in each bank of a ClusterBackupBank, and what a restore would make of them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, field

@@ -2,8 +2,6 @@
 KubeSession, as one per call leaks its connection pool. There are no typed models: they cost more time and memory than the
 rest of a reconciliation."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json
@@ -18,7 +16,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 import urllib3
@@ -46,8 +44,6 @@ from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, kind_path, names
 from cinderbank.kube.session import KubeSession
 from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
-
-T = TypeVar("T")
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"
@@ -279,7 +275,7 @@ class KubeApi:
                 reason="KubernetesUnavailable",
             ) from error
 
-    def _send_as_user(self, request: Callable[[ApiClient], T]) -> T:
+    def _send_as_user[T](self, request: Callable[[ApiClient], T]) -> T:
         """Send a request with the session's credentials, and name them if the server does not accept them."""
         try:
             return self._session.send(request)
@@ -406,7 +402,7 @@ _ERRORS: Mapping[int, type[CinderbankError]] = {
 def api_error(status_code: int, data: bytes, method: str, path: str) -> CinderbankError:
     try:
         message = json.loads(data).get("message") or ""
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         message = data[:200].decode(errors="replace")
     text = f"Kubernetes API: {method} {path}: {status_code} {message}"[:1000]
     return _ERRORS.get(status_code, Unavailable)(text, status_code=status_code)

@@ -1,7 +1,5 @@
 """Reads what a drill has tested and found from its VolumeRestore, whoever has created that. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from enum import StrEnum

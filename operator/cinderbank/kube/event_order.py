@@ -4,8 +4,6 @@ A watch and the periodic list deliver the same objects in different threads, and
 older version may arrive last, also one of an object that has since been deleted, or replaced under the same name.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

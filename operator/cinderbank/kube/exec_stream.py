@@ -4,8 +4,6 @@ When a process exits, the container runtime may close the connection before a sl
 shell outlives the command: it prints a random marker, and exits only when the client has answered that.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import secrets

@@ -5,8 +5,6 @@ permission pods/exec, and the Pod names its containers in an annotation. The out
 and stays in the container.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait

@@ -6,8 +6,6 @@ its objects deterministic names, so a late view creates nothing twice. They coun
 begins no run beside one that the watch has not reported.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

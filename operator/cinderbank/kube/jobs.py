@@ -16,8 +16,6 @@ it, and the API server refuses a second one. `observe` returns:
 Errors of the API server are raised as Unavailable.
 """
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import logging
@@ -236,7 +234,7 @@ class KubeJobs:
             if file := job_file_with_new_keys(content, access):
                 self._api.merge_patch(path, {"data": {"job.json": b64encode(file).decode()}})
             tracked.current_access = Job.model_validate_json(file or content).access
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             tracked.current_access = access
             log.warning("Job %s gets no new S3 credentials: its job file is from another version", name)
         except Permanent as error:

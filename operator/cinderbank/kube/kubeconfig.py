@@ -1,7 +1,5 @@
 """Merges the files of a kubeconfig as kubectl does, and validates them. No error message quotes a credential."""
 
-from __future__ import annotations
-
 import binascii
 import os
 import ssl

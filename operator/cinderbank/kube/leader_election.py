@@ -6,8 +6,6 @@ Correctness does not depend on the Lease: a request that is already in flight ca
 status has the version that it is based on, and whatever a reconciliation creates is found by its tag.
 """
 
-from __future__ import annotations
-
 import ctypes
 import logging
 import os

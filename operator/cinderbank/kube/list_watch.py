@@ -1,7 +1,5 @@
 """Lists the objects under one API path, and then watches them from the resourceVersion of the list."""
 
-from __future__ import annotations
-
 import threading
 import time
 from abc import ABC, abstractmethod

@@ -4,8 +4,6 @@ Both records are ConfigMaps in the operator's namespace. No team can write there
 outlast the namespaces and the ClusterBackupBanks. They are only ever created. Every method may raise API errors.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

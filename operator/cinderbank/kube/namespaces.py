@@ -5,8 +5,6 @@ missing. So its objects are first paused, and their jobs continue. After `GRACE_
 devices and queue positions. Nothing in a cloud or a bank is deleted: if they return, they continue from their status.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta

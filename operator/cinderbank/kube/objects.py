@@ -1,7 +1,5 @@
 """The names of kinds, and how an object of the API server is identified."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

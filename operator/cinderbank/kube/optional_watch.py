@@ -1,7 +1,5 @@
 """Watches a kind that the operator may lack the CRD or the permission for. A 403 would end all watches of kopf."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

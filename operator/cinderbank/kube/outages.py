@@ -6,16 +6,11 @@ the operator, in a dry run or a bank      the command asks again after each `pau
 the operator, in a backup or a restore    the operator retries, and client/reported_outages.py limits the wait
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from cinderbank.errors import CinderbankError
-
-T = TypeVar("T")
 
 MAX_OUTAGE_SECONDS = 900.0
 CATCH_UP_SECONDS = 420.0
@@ -99,7 +94,7 @@ class Outages:
             time.sleep(_SHORTEST_PAUSE_SECONDS)
         return True
 
-    def repeat(self, step: Callable[[], T], kind: str = "") -> T:
+    def repeat[T](self, step: Callable[[], T], kind: str = "") -> T:
         """Call an idempotent step until no outage fails it. Raises its last error if the wait is over first."""
         since = None
         while True:

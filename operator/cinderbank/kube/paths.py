@@ -1,7 +1,5 @@
 """The paths of the Kubernetes resources that we use. Nothing here sends a request."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from cinderbank.api.kinds import ALL_RESOURCES

@@ -3,8 +3,6 @@
 The answer may be stale, so it decides only the order of the work queue.
 """
 
-from __future__ import annotations
-
 import threading
 
 from cinderbank.kube.objects import Key, Raw

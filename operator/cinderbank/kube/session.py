@@ -1,21 +1,16 @@
 """Keeps the credentials of a connection to the Kubernetes API current, as kubectl does: they are loaded again when they
 expire, and after a 401. For a kubeconfig with a credential plugin, that runs the plugin."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TypeVar
 
 import urllib3
 from kubernetes.client import ApiClient
 
 from cinderbank.errors import InvalidSpec, KubeAuthRefused
 from cinderbank.kube.kubeconfig import KubeLogin
-
-T = TypeVar("T")
 
 RENEWAL_PAUSE_SECONDS = 10.0
 """The pause after a renewal that did not help. Otherwise each request would start the plugin, which may open a browser."""
@@ -31,7 +26,7 @@ class KubeSession:
         self._paused_until = 0.0
         self._use(log_in())
 
-    def send(self, request: Callable[[ApiClient], T]) -> T:
+    def send[T](self, request: Callable[[ApiClient], T]) -> T:
         """Call `request` with current credentials, and once more with new ones if it raises KubeAuthRefused. That is
         safe for every request, because the API server authenticates before it acts."""
         client = self.client

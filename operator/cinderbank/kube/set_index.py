@@ -3,8 +3,6 @@
 The index may be stale. That delays a set, but never makes a snapshot count as consistent: see backup/set_rules.py.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Limits how many runs of all namespaces create resources with the credentials of one ClusterBackupBank."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from cinderbank.kube.objects import Key

@@ -1,7 +1,5 @@
 """Describes the backups that VolumeStandbys can hand over, without reading the bank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -22,7 +20,7 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
     """List the VolumeStandbys of a bank, including those that read it through another BackupBank."""
     try:
         found = [*map(VolumeStandby, api.list_all(kind_path(VOLUME_STANDBY, namespace)))]
-    except (Forbidden, SourceGone):  # narrow RBAC rules, or the installed CRDs, may lack this kind
+    except Forbidden, SourceGone:  # narrow RBAC rules, or the installed CRDs, may lack this kind
         return []
 
     def bank_id(name: str) -> str:

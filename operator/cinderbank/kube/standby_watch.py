@@ -1,7 +1,5 @@
 """Watches VolumeStandbys. kopf is not used: a narrow Role may lack this kind, and a 403 would end all its watches."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

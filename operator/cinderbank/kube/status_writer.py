@@ -6,8 +6,6 @@ same name, as resource versions are revisions of etcd and are never reused (the 
 apply on /status). Outside of status we only write our finalizer and omitted references to a user's object.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import queue

@@ -1,8 +1,6 @@
 """Summarizes our custom resources for the inventory. Pure functions. Anybody may have written their fields, so an
 unexpected value is ignored and never an error."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Watches our custom resources, and lists them regularly to find what a watch has missed."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

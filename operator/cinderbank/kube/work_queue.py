@@ -6,8 +6,6 @@ many keys each has, and none can hold all threads (`is_within_share`). Within a 
 longest comes first, except that a key may take up to `MAX_STEPS_IN_A_ROW` steps ahead of the others.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import logging
@@ -18,7 +16,7 @@ from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, TypeGuard, TypeVar
+from typing import NamedTuple, TypeGuard
 
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
 from cinderbank.jobs.job import RETRY_SECONDS, TRANSFER, no_slot_error
@@ -32,7 +30,6 @@ from cinderbank.runs.retry import NO_TRANSFER_SLOT
 
 log = logging.getLogger(__name__)
 
-K = TypeVar("K", bound=Hashable)
 
 FIRST_RETRY_SECONDS = 1.0
 MAX_RETRY_SECONDS = 300.0
@@ -73,7 +70,7 @@ class _Due(NamedTuple):
     sequence: int
 
 
-class WorkQueue(Generic[K]):
+class WorkQueue[K: Hashable]:
     """The keys that are due. Thread-safe. All times are seconds of `clock`."""
 
     def __init__(
@@ -231,7 +228,7 @@ def _is_current(entry: _Entry | None, due_at: float) -> TypeGuard[_Entry]:
     return entry is not None and not entry.running and entry.due_at == due_at
 
 
-class Workers(Generic[K]):
+class Workers[K: Hashable]:
     """The worker threads. Each takes a key, calls `work` and returns the key to the queue, also after an error. `work`
     returns the seconds until the next reconciliation, or None. `count` gets the reason of each of its errors."""
 

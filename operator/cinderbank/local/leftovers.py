@@ -4,8 +4,6 @@ A command tags its snapshots, volumes and root images with `owner_tag`. A later 
 bank proves that their backup needs them no more (docs/adr/0079-leftovers-of-lost-commands.md). Resources without the tag are never touched.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections import defaultdict

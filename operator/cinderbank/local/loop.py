@@ -19,8 +19,6 @@ runs/wait_limits.py does not limit the waits before a run has created anything, 
 results: the former once the run is Stalled, the latter after CLEAN_UP_SECONDS. So every command ends.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress

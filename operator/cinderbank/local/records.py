@@ -4,8 +4,6 @@ A run is a folder with the file `run.json`, which contains no secret. The proces
 folder. The kernel releases the lock when the process dies, so the next command can continue at once.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

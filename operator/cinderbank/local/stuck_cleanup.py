@@ -1,7 +1,5 @@
 """Applies `policy.stuck_cleanup` to the records of earlier commands, so that stuck snapshots do not use up the quota."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

@@ -1,8 +1,6 @@
 """Reads a backup at any offset. Index parts and chunks are fetched on demand, and verified. Read-ahead starts and grows
 only with sequential reads, because a file lookup touches a few bytes of chunks all over the volume."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Iterator

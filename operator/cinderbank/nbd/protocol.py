@@ -4,8 +4,6 @@ It offers the fixed newstyle handshake, structured replies, and the context base
 doc/proto.md of github.com/NetworkBlockDevice/nbd. A request can allocate at most `MAX_READ_BYTES`.
 """
 
-from __future__ import annotations
-
 import struct
 import threading
 from collections.abc import Callable, Iterator, Sequence

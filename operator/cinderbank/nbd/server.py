@@ -1,7 +1,5 @@
 """Serves a backup on a Unix socket that only this user can open, and pins it against garbage collection."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

@@ -1,7 +1,5 @@
 """Finds and creates the application credentials of the user who is logged in."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote

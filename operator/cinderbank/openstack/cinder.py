@@ -1,14 +1,12 @@
 """The client for Cinder (block storage): ports.Cinder over its API v3. Each request names the lowest microversion that
 it needs, because a higher one also changes other behaviour. No request uses all_tenants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import chain
 from sys import getsizeof
-from typing import Any, TypeVar
+from typing import Any
 
 import requests
 from openstack.connection import Connection
@@ -44,8 +42,6 @@ from cinderbank.openstack.quota import QuotaReader
 from cinderbank.openstack.rate_limit import ProjectLists, SharedList
 from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
-
-T = TypeVar("T")
 
 UPLOAD_MICROVERSION = "3.1"
 """The first version that accepts `visibility`. With 3.0 Cinder responds with 400."""
@@ -357,7 +353,7 @@ class OpenStackCinder:
 
     # --- shared --------------------------------------------------------------------------------
 
-    def _find(self, kind: str, identifier: str, owner_key: str, parse: Callable[[object, Call], T]) -> T | None:
+    def _find[T](self, kind: str, identifier: str, owner_key: str, parse: Callable[[object, Call], T]) -> T | None:
         """Return the volume or snapshot, or None if it is missing or in another project, which an administrator can
         see. A 404 that is not from Cinder itself raises Unavailable."""
         if not is_uuid(identifier):
@@ -377,7 +373,7 @@ class OpenStackCinder:
         """GET a JSON object. Return None if this cloud does not support the request, or does not allow it."""
         try:
             return read(self._cinder, path, call, params=params, microversion=microversion)
-        except (SourceGone, Unsupported, Forbidden):
+        except SourceGone, Unsupported, Forbidden:
             return None
 
     def _list_volumes(
@@ -421,7 +417,7 @@ def _metadata(item: object, call: Call) -> dict[str, str]:
     return JsonBody(item, call).texts("metadata")
 
 
-def _list_tagged(
+def _list_tagged[T](
     lists: SharedList[T], key: str, value: str, list_by_tag: Callable[[dict[str, str]], list[tuple[str, T]]]
 ) -> list[T]:
     """Return the resources with this tag. Backups that wait at the same time share one listing of all temporary

@@ -1,8 +1,6 @@
 """The client for Glance, the OpenStack image service: ports.Glance and ports.ImageData over its API v2. The SDK's proxy
 does not raise on 4xx and 5xx, so the status of every response is checked here."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
@@ -138,7 +136,7 @@ class OpenStackGlance:
 
     def _read_with_resume(
         self, response: Any, image_id: ImageId, size_bytes: int, block_bytes: int, call: Call
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         position = resumed_at = resumes = 0
         while True:
             read_error: CinderbankError | None = None

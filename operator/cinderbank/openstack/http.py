@@ -1,7 +1,5 @@
 """Sends requests to OpenStack, checks the responses, and translates all errors into those of errors.py."""
 
-from __future__ import annotations
-
 import html
 import re
 import ssl
@@ -9,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import requests
 import urllib3.exceptions
@@ -62,12 +60,12 @@ def error_text(response: requests.Response) -> str:
         return sanitize(response.reason or "")
     try:
         content = response.content
-    except (requests.exceptions.RequestException, RuntimeError):
+    except requests.exceptions.RequestException, RuntimeError:
         return response.reason or ""  # a streamed body that was interrupted or already read
     if "json" in response.headers.get("Content-Type", ""):
         try:
             return sanitize(_message_in(response.json()))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
     return sanitize(content[:_MAX_SCANNED_CHARS].decode("utf-8", "replace")) or sanitize(response.reason or "")
 
@@ -300,7 +298,6 @@ def _classify_bad_request(text: str, call: Call) -> tuple[type[CinderbankError],
 # Requests go through the SDK's proxies, which provide token, endpoint, connection pool and timeouts. The SDK's
 # resource classes are not used: they choose microversions by themselves, add properties, and do not check responses.
 
-Facts = TypeVar("Facts")
 
 MAX_PAGES = 500
 MAX_LISTING_BYTES = 96 << 20
@@ -441,7 +438,7 @@ def write(
     return response
 
 
-def parse_created(response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
+def parse_created[Facts](response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
     """Parse the response to a create. Raises OutcomeUnknown if it is invalid, as the resource may exist anyway."""
     try:
         return parse(_parse_json(response, call))
@@ -585,9 +582,6 @@ class JsonBody:
         return value
 
 
-Timestamped = TypeVar("Timestamped", VolumeFacts, SnapshotFacts, ImageFacts)
-
-
-def oldest_first(things: list[Timestamped]) -> list[Timestamped]:
+def oldest_first[Timestamped: (VolumeFacts, SnapshotFacts, ImageFacts)](things: list[Timestamped]) -> list[Timestamped]:
     latest = datetime.max.replace(tzinfo=UTC)
     return sorted(things, key=lambda each: (each.created_at or latest, each.id))

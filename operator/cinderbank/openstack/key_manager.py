@@ -1,8 +1,6 @@
 """The client for Barbican, the OpenStack key manager: ports.KeyManager over its API v1. The service is optional, so it
 is called only when needed. Its error messages are never repeated, because they may quote a request with a secret."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Reads the limits of a cloud that concern backups, as far as it shows them to a member. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The client for Neutron (network): the ports of servers, and the names of their security groups."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

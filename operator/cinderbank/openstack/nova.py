@@ -1,7 +1,5 @@
 """The client for Nova (compute): ports.Nova over its API v2.1. Nova is optional, so it is called only when needed."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Collection, Mapping, Sequence

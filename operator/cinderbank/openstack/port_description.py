@@ -1,7 +1,5 @@
 """Adds what only Neutron knows to the description of a server: the security of each port, and their order."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping, Sequence, Set
 

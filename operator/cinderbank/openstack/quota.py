@@ -1,7 +1,5 @@
 """Reads a project's free quota for volumes and snapshots from Cinder."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

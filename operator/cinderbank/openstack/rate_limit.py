@@ -1,12 +1,9 @@
 """Limits the requests to a cloud: a rate for each endpoint, and one listing for all objects that need it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 from urllib.parse import urlsplit
 
 import requests
@@ -121,17 +118,14 @@ class RateLimiter:
         return response
 
 
-T = TypeVar("T")
-
-
 @dataclass
-class _ListBatch(Generic[T]):
+class _ListBatch[T]:
     tags: list[str] = field(default_factory=list)
     results: Sequence[tuple[str, T]] = ()
     is_done: threading.Event = field(default_factory=threading.Event)
 
 
-class SharedList(Generic[T]):
+class SharedList[T]:
     """Shares one list request among concurrent callers. Thread-safe. It is sent after all of them have arrived, so it
     is as fresh as a separate one. A caller that finds nothing sends its own request, because absence must be proven."""
 

@@ -1,7 +1,5 @@
 """Creates a server with restored volumes, or writes the command that does. The operator never does this."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ The file is read as text (`project_id: 0123` stays as it is). Only the keys in t
 looked up, no file of this machine is opened, and no plugin is loaded that prompts, runs programs or reads files.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import re

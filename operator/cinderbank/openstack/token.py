@@ -4,8 +4,6 @@ Cinder calls Glance with the token of our request, and only after it has convert
 sends a service token with it, ours must still be valid then. keystoneauth renews one only in its last two minutes.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from contextlib import suppress

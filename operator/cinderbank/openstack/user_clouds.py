@@ -11,8 +11,6 @@ decoded here: by itself it skips a file that it cannot read, logs its lines, and
 | named by an option | only choose among its regions, and add a missing secret or CA |
 """
 
-from __future__ import annotations
-
 import json
 import os
 import warnings

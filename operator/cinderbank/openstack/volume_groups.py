@@ -1,7 +1,5 @@
 """Cinder's generic volume groups, for spec.group of a VolumeBackupPolicy."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from openstack.connection import Connection

@@ -8,8 +8,6 @@
 | of an earlier release, and matches only in part; or cannot be read, and is of one of its volumes | unproven |
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Parses the ages in retention rules, from hours to years."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

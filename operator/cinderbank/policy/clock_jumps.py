@@ -4,8 +4,6 @@ Such a backup has a date in the future. Uncorrected, it would count as the newes
 failures, meet the RPO, and take the place of later backups in retention. Its name and its labels keep the false date.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -3,8 +3,6 @@
 The default policy leaves a PVC to a team's policy. Without this, the team's shorter retention would replace the cluster's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from zoneinfo import ZoneInfo

@@ -22,8 +22,6 @@ removed. Groups are ranked for each volume, not by their members. So a group is 
 newer one, also after the selection, the server or the hooks have changed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

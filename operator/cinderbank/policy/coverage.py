@@ -11,8 +11,6 @@
 A volume that has taken the place of one of the policy's, and is not selected, is lost too.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Backups exist to recover lost volumes. So they never expire while the volume has
 new volume under its PVC or name, or a restored one without a good backup.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

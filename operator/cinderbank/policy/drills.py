@@ -5,8 +5,6 @@ A drill has the labels of its backup, so nothing of this is stored in the status
 backup, none is created twice. A drill that a user has requested counts like the policy's own, but is never deleted here.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ team becomes overdue, it starts a run at once, because the next scheduled one ma
 of the namespace, the team's policies first have one objective to make a backup, with their hooks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -4,8 +4,6 @@ Until its next backup, a recovery would reserve a volume that is too small for t
 follows from the volumes and the backups, so no crash loses or repeats it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 

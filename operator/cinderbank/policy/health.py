@@ -1,7 +1,5 @@
 """Computes a policy's conditions about its last backups and the volumes that it misses. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from datetime import datetime

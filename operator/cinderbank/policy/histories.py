@@ -9,8 +9,6 @@ The rules are applied to each history, and a backup stays if they keep it in any
 | of each of these, the scheduled backups alone | a triggered run would displace the scheduled backup of its day |
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

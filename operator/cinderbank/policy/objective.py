@@ -1,7 +1,5 @@
 """What a ClusterBackupBank requires of a PVC's backups: that they are recent, and in its bank."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 

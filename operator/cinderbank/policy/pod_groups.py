@@ -13,11 +13,8 @@ The Pods decide while they mount every PVC of a group. Otherwise the tag of the 
 A PVC is known by NAMESPACE/NAME here, so a rollback or a restore, which gives it a new volume, changes nothing.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from cinderbank.facts import VolumeId
 from cinderbank.lineage import POD_GROUP_TAG, PodGroup
@@ -25,7 +22,6 @@ from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume
 
 PodGroups = Mapping[VolumeId, PodGroup]
 """The group of each volume that has one."""
-_Name = TypeVar("_Name", bound=str)
 
 
 def decide_pod_groups(
@@ -107,11 +103,11 @@ def volumes_by_group(groups: PodGroups) -> list[list[VolumeId]]:
     return list(members.values())
 
 
-def join_overlapping(names: Iterable[_Name], groups: Iterable[Iterable[_Name]]) -> list[Sequence[_Name]]:
+def join_overlapping[Name: str](names: Iterable[Name], groups: Iterable[Iterable[Name]]) -> list[Sequence[Name]]:
     """Divide `names` into sorted lists, so that those of one group are in the same list. Other names join nothing."""
-    list_of: dict[_Name, Sequence[_Name]] = {each: [each] for each in names}
+    list_of: dict[Name, Sequence[Name]] = {each: [each] for each in names}
     for group in groups:
-        joined: set[_Name] = set()
+        joined: set[Name] = set()
         for name in group:
             if name not in joined:
                 joined.update(list_of.get(name, ()))

@@ -4,8 +4,6 @@ The restore's own rules decide (`choose_backups`), so that what counts as protec
 needs no prediction: it goes back only to a backup that meets the objective.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -19,8 +19,6 @@ cluster (`policy.adoption`). If the last finished backup of a volume failed or w
 Failed backups have no data in the bank, and are kept only for users to read.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

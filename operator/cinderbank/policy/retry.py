@@ -4,8 +4,6 @@ A retry is a run of some volumes. Its VolumeBackups have the number of the attem
 a lost status resets the count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

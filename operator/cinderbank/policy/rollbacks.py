@@ -4,8 +4,6 @@ Until the PVC's next backup, the newest one in the bank has the data that the ro
 bring that back. Whether a run is due follows from the VolumeRestores and the backups, so no crash loses or repeats it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

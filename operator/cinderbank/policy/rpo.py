@@ -1,7 +1,5 @@
 """Decides whether a policy meets its RPO: the newest good backup of every selected volume is recent enough."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

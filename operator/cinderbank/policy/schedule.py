@@ -1,7 +1,5 @@
 """Computes when a policy runs, and which backups its current run still has to create."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -150,7 +148,7 @@ def _read_zone(name: str) -> ZoneInfo:
     try:
         if _ZONE.fullmatch(name) and name not in ("localtime", "posixrules"):  # these are settings of the machine
             return ZoneInfo(name)
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         pass
     raise InvalidSpec(
         f"spec.timeZone is {name[:80]!r}, which is not a time zone of the IANA database; use a name such as"

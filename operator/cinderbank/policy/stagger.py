@@ -4,8 +4,6 @@ Backups take their snapshots before they queue for a transfer slot. If hundreds 
 or of a backup whose hooks have frozen an application, would wait for all of them.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Hashable
 from datetime import datetime

@@ -4,8 +4,6 @@ Each new backup of such a volume is likely to leave another snapshot or temporar
 all leftovers, including those of the new backup, use no more quota than stays free.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 
 from cinderbank.facts import FreeQuota, VolumeFacts, VolumeId

@@ -1,7 +1,5 @@
 """Selects the volumes of a policy, and recognizes the backups that a policy has created."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """The interface to a bank. Chunks and index parts are written and read by transfers, not through it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What a job needs to reach a Cinder volume in Ceph."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The interfaces to the time and to new ids, so that tests can control both."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The interfaces to Cinder, Glance, Nova and Barbican, and what each method guarantees."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

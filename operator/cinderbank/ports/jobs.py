@@ -4,12 +4,10 @@ A job is a transfer, a check or a garbage collection. Requests and results can b
 anywhere: cinderbank.jobs has the job file, the events and the runner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Literal, Protocol, TypeVar
+from typing import Literal, Protocol
 
 from cinderbank.facts import (
     BackupId,
@@ -253,11 +251,8 @@ class GcEnded:
 
 GcFacts = JobAbsent | JobRunning[None] | GcEnded | JobFailed
 
-Request = TypeVar("Request", contravariant=True)
-Facts = TypeVar("Facts", covariant=True)
 
-
-class Jobs(Protocol[Request, Facts]):
+class Jobs[Request, Facts](Protocol):
     """The jobs of one custom resource, at most one at a time. Only some runners keep their jobs when the operator
     restarts, so `observe` then returns either JobAbsent or what the job has done in the meantime."""
 

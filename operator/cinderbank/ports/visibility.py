@@ -1,7 +1,5 @@
 """Decides which backups in the bank of a ClusterBackupBank a namespace may see; see docs/adr/0074-grants.md. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -5,8 +5,6 @@ way. If it cannot be used, `RestoreMemory.delta_from` is cleared, the clone is d
 With the Ceph transport, the clone is made from a temporary snapshot if possible: see delta_snapshot.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed

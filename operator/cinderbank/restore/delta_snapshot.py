@@ -7,8 +7,6 @@ Deleting the snapshot can flatten the new volume, which copies all its data. So 
 its finalizer and the intent DELTA_SNAPSHOT until Cinder no longer lists the snapshot.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta

@@ -1,8 +1,6 @@
 """Chooses the local volume that a delta restore or a standby clones. The choice affects only the speed: every chunk of
 the clone is compared with the backup."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cinderbank import lineage

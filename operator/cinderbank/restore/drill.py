@@ -7,8 +7,6 @@ Cinder may unpack data that looks like a disk image when it converts the volume.
 counts only if a raw image shows it, too.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Retryable

@@ -8,8 +8,6 @@ secret is deleted together with the image, at the end. docs/adr/0011-key-escrow.
 A backup that was read from a device has the plain text and no key. Its new volume only has to be encrypted as before.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.backup.encryption import MAX_LUKS_HEADER_BYTES

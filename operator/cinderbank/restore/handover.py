@@ -1,7 +1,5 @@
 """The last part of a restore, in which the volume has its data and may be used before the restore has ended."""
 
-from __future__ import annotations
-
 from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED
 from cinderbank.restore.delta_snapshot import release_delta_snapshot
 from cinderbank.restore.standby_state import StandbyMode

@@ -7,8 +7,6 @@ A restore with correct data does not fail because of this, and an entry that Cin
 After `retry_limit` tries it continues, and a warning says what differs.
 """
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Describes and creates the new volume of a restore, for every transport."""
 
-from __future__ import annotations
-
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import ImageId, size_gib
 from cinderbank.lineage import RESTORED_BACKUP_ID

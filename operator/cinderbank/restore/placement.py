@@ -1,7 +1,5 @@
 """Chooses the volume type and availability zone of the new volume, and writes the plan of a dry run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

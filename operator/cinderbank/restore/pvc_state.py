@@ -1,7 +1,5 @@
 """The request, persisted state and peers of a restore that reserves its volume for a PVC, or rolls the PVC back."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum

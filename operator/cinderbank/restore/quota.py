@@ -1,7 +1,5 @@
 """The quota that a restore or drill needs. It is reserved from before the transfer until the volume exists."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cinderbank.restore.delta_snapshot import needs_snapshot

@@ -1,7 +1,5 @@
 """What a restore observes in each reconciliation, and how its phase, conditions and progress are derived."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace

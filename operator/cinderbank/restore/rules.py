@@ -41,8 +41,6 @@ restore.placement. A dry run ends there.
 Once the outcome is Completed the new volume belongs to the user. Before that the clean-up deletes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

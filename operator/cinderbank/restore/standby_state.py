@@ -1,7 +1,5 @@
 """The request, persisted state and observations of a restore that uses the volume of a VolumeStandby."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,12 +1,10 @@
 """The steps of a restore, each with its one effect, and the data that the rules decide on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
@@ -51,8 +49,6 @@ from cinderbank.runs.pvc.interface import (
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
 from cinderbank.runs.state import Memory, Phase, Request, RunObserved, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
-
-T = TypeVar("T")
 
 
 class OnDelete(StrEnum):
@@ -174,7 +170,7 @@ class RestoreContext(ReconcileContext):
     are_pvcs_watched: bool = False
 
 
-def read_shared(context: ReconcileContext, name: str, read: Callable[[], T]) -> T:
+def read_shared[T](context: ReconcileContext, name: str, read: Callable[[], T]) -> T:
     """Call `read`, unless another restore of the project has read `name` since this one was created."""
     return cast(T, context.shared_readings(name, read)) if isinstance(context, RestoreContext) else read()
 

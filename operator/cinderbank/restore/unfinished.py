@@ -2,8 +2,6 @@
 is written and detached, it has a temporary name and the tag UNFINISHED. A volume with either is never handed over,
 whatever the restore's status says."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.facts import VolumeFacts

@@ -4,8 +4,6 @@ It took a snapshot of the volume, made a copy from that, deleted the snapshot, a
 have the restored data. The one that is handed over stays; until then that is the first one.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.restore.steps import RestoreObserved

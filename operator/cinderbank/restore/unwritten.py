@@ -4,8 +4,6 @@ Cinder changes `updated_at` with each attachment, but not with metadata (docs/ad
 of a restore copies that time into the metadata, and nobody has attached the volume for as long as the two are equal.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 

@@ -1,13 +1,11 @@
 """Lets a clean-up that is stuck at one resource, or at one service, go on with the others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Permanent
 from cinderbank.runs import intents
-from cinderbank.runs.rules import FAILING_CLEANUP_TRIES, L
+from cinderbank.runs.rules import FAILING_CLEANUP_TRIES
 from cinderbank.runs.state import Memory, RunObserved
 from cinderbank.runs.steps import BackOff, Effect, Step
 
@@ -34,7 +32,7 @@ def should_give_up(error: CinderbankError, memory: Memory) -> bool:
     return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(memory))
 
 
-def try_observe(seen: L, read: Callable[[L], L], kind: str = "") -> L:
+def try_observe[L: RunObserved](seen: L, read: Callable[[L], L], kind: str = "") -> L:
     """Return the observation as `read` extends it with resources of `kind`. Ignore an error if the run has nothing to
     clean up, record it in `unread` if the clean-up is overdue, and otherwise raise it."""
     try:

@@ -7,8 +7,6 @@ A long delay, or a blocked deletion of the object, is Stalled too, although it i
 clean-up keeps failing or takes long is Ready, because the backup or the restored volume can be used anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -5,8 +5,6 @@ rules and their reasons. Content that looks like a disk image (`REFUSED_AS_RAW`)
 Qcow2 was requested.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.errors import InvalidSpec
@@ -14,7 +12,7 @@ from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES, max_qcow2_length_bytes
-from cinderbank.runs.state import M, Memory, Transport, TransportChoice
+from cinderbank.runs.state import Memory, Transport, TransportChoice
 
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
@@ -122,14 +120,14 @@ def restore_image_bytes(transport: Transport, *, size_bytes: int, data_bytes: in
     return size_bytes if transport is Transport.RAW else 0
 
 
-def with_fallback(memory: M, choice: TransportChoice) -> M:
+def with_fallback[M: Memory](memory: M, choice: TransportChoice) -> M:
     """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
         memory = intents.reset_tries(memory, step)
     return with_choice(memory, choice)
 
 
-def with_choice(memory: M, choice: TransportChoice) -> M:
+def with_choice[M: Memory](memory: M, choice: TransportChoice) -> M:
     return replace(memory, transport=choice.transport, transport_reason=choice.reason)
 
 

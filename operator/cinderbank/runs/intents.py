@@ -8,8 +8,6 @@ An overloaded service may carry out a request much later still. So each unanswer
 (`LOST`), which outlives the run: its result is looked for and deleted until LATE_SECONDS have passed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -19,7 +17,7 @@ from typing import Any
 from cinderbank.facts import BackupId, VolumeFacts
 from cinderbank.lineage import CSI_PVC_NAME
 from cinderbank.runs.pvc.temporary import is_files_pvc_name
-from cinderbank.runs.state import M, Memory, StepIntent
+from cinderbank.runs.state import Memory, StepIntent
 
 SETTLE_SECONDS = 30.0
 """Longer than the lag of a read replica, counted from the moment when a request was given up."""
@@ -91,7 +89,7 @@ def may_hold_pin(memory: Memory) -> bool:
     return find(memory, PIN) is not None and not is_done(memory, UNPIN)
 
 
-def put(memory: M, intent: StepIntent) -> M:
+def put[M: Memory](memory: M, intent: StepIntent) -> M:
     """Return the state with `intent` added or replaced. Keep the order, so that an unchanged status stays equal."""
     old = find(memory, intent.step)
     if old is None:
@@ -101,13 +99,13 @@ def put(memory: M, intent: StepIntent) -> M:
     return replace(memory, intents=tuple(intent if i is old else i for i in memory.intents))
 
 
-def drop(memory: M, step: str) -> M:
+def drop[M: Memory](memory: M, step: str) -> M:
     if find(memory, step) is None:
         return memory
     return replace(memory, intents=tuple(i for i in memory.intents if i.step != step))
 
 
-def mark_begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
+def mark_begun[M: Memory](memory: M, step: str, now: datetime, *, creates: bool) -> M:
     """Return the state with a new intent for `step`. A repeated create counts as another try only if the previous one
     is known to have created something: a request that never arrived cost nothing and proves nothing about the cloud."""
     old = find(memory, step)
@@ -120,19 +118,19 @@ def mark_begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
     return put(memory, StepIntent(step=step, at=now, tries=tries))
 
 
-def track_since(memory: M, step: str, now: datetime, *, holds: bool) -> M:
+def track_since[M: Memory](memory: M, step: str, now: datetime, *, holds: bool) -> M:
     """Return the state in which the intent `step` records since when a condition `holds`. Drop it when that ends."""
     if not holds:
         return drop(memory, step)
     return memory if find(memory, step) else mark_begun(memory, step, now, creates=False)
 
 
-def mark_ended(memory: M, step: str, now: datetime, *, is_known: bool) -> M:
+def mark_ended[M: Memory](memory: M, step: str, now: datetime, *, is_known: bool) -> M:
     """Record the end of the request of `step`. Unless its result `is_known`, it stays lost, and settles from `now`."""
     return _count_lost(memory, step, -1) if is_known else _update(memory, step, at=now)
 
 
-def _count_lost(memory: M, step: str, delta: int, now: datetime | None = None) -> M:
+def _count_lost[M: Memory](memory: M, step: str, delta: int, now: datetime | None = None) -> M:
     """Return the state with `delta` added to the number of unanswered create requests of `step`."""
     old = find(memory, LOST + step)
     count = delta if old is None else old.tries + delta
@@ -166,17 +164,17 @@ def outlives_run(step: str) -> bool:
     return step.startswith(LOST) or step == DELTA_SNAPSHOT
 
 
-def _update(memory: M, step: str, **changes: Any) -> M:
+def _update[M: Memory](memory: M, step: str, **changes: Any) -> M:
     intent = find(memory, step)
     return memory if intent is None else put(memory, replace(intent, **changes))
 
 
-def record_id(memory: M, step: str, resource_id: str) -> M:
+def record_id[M: Memory](memory: M, step: str, resource_id: str) -> M:
     """Return the state with the ID that the cloud returned. It is saved before anything waits for the resource."""
     return _update(memory, step, resource_id=resource_id)
 
 
-def mark_done(memory: M, step: str) -> M:
+def mark_done[M: Memory](memory: M, step: str) -> M:
     return _update(memory, step, seen=True)
 
 
@@ -190,7 +188,7 @@ def is_done(memory: Memory, step: str) -> bool:
     return intent is not None and intent.seen
 
 
-def record_listing(memory: M, step: str, ids: Iterable[str]) -> M:
+def record_listing[M: Memory](memory: M, step: str, ids: Iterable[str]) -> M:
     """Confirm the intent of `step` if a listing shows its resource. `ids` are the listed resources, oldest first."""
     found = list(ids)
     intent = find(memory, step)
@@ -216,7 +214,7 @@ def age_seconds(intent: StepIntent, now: datetime) -> float:
     return max(0.0, (now - intent.at).total_seconds())
 
 
-def clamp_future_times(memory: M, now: datetime) -> M:
+def clamp_future_times[M: Memory](memory: M, now: datetime) -> M:
     """Return the state with future times, which a wrong clock wrote, set to `now`. A back-off from then is ended."""
     error, begun_at = memory.last_error, memory.started_at
     if error is not None and error.at > now:
@@ -255,11 +253,11 @@ def has_nothing_in_cloud(memory: Memory) -> bool:
     )
 
 
-def reset_tries(memory: M, step: str) -> M:
+def reset_tries[M: Memory](memory: M, step: str) -> M:
     return _update(memory, step, tries=0)
 
 
-def mark_delete_begun(memory: M, step: str, resource_id: str, now: datetime) -> M:
+def mark_delete_begun[M: Memory](memory: M, step: str, resource_id: str, now: datetime) -> M:
     """Return the state with an intent to delete this resource. Repeated deletes of the same resource are counted."""
     repeats = count_tries(memory, step) if is_for(memory, step, resource_id) else 0
     return put(memory, StepIntent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))

@@ -13,8 +13,6 @@ A run begins only if it fits on top of the reservations. So one run can always e
 extension of a backup's temporary volume is optional, and gets only what nobody has reserved.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -8,25 +8,20 @@
 Without a ClusterBackupBank all runs belong to one team, so only the first and the last rule apply.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from cinderbank.facts import FreeQuota
 from cinderbank.runs.quota import Amounts, QuotaNeed, free_amounts, held_amounts
-
-K = TypeVar("K", bound=Hashable)
 
 MAX_OVERTAKES = 8
 """Without a limit, a team with one long transfer would wait for as long as other teams start short ones."""
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate(Generic[K]):
+class Candidate[K: Hashable]:
     """A run that waits for quota, or requests it now."""
 
     key: K
@@ -44,7 +39,7 @@ class _Ticket:
     overtakes: int = 0
 
 
-class QuotaOrder(Generic[K]):
+class QuotaOrder[K: Hashable]:
     """Sorts the waiting runs of one project, and remembers their tickets."""
 
     def __init__(self) -> None:

@@ -5,15 +5,12 @@ reads the quota; the others are woken. Nothing is stored: after a restart the st
 `runs/quota.py` has the calculations, and `runs/quota_order.py` the order.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import threading
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Generic, TypeVar
 
 from cinderbank.facts import FreeQuota
 from cinderbank.runs.quota import (
@@ -30,8 +27,6 @@ from cinderbank.runs.quota import (
     needed_amounts,
 )
 from cinderbank.runs.quota_order import Candidate, QuotaOrder, team_shares
-
-K = TypeVar("K", bound=Hashable)
 
 WAITER_TIMEOUT = timedelta(minutes=15)
 """A run that has not repeated its request for this long loses its place in the queue."""
@@ -74,7 +69,7 @@ class _QuotaWaiter:
 
 
 @dataclass(slots=True)
-class _ProjectQuota(Generic[K]):
+class _ProjectQuota[K: Hashable]:
     team_of: Callable[[K], str]
     entries: dict[K, _RunEntry] = field(default_factory=dict)
     waiters: dict[K, _QuotaWaiter] = field(default_factory=dict)
@@ -126,7 +121,7 @@ class _ProjectQuota(Generic[K]):
         return shares
 
 
-class Reservations(Generic[K]):
+class Reservations[K: Hashable]:
     """Thread-safe quota reservations. No cloud request holds the lock. `wake` requeues a run; it must not call back.
     `team_of` names the team of a run. By default all runs belong to one."""
 
@@ -283,7 +278,7 @@ class Reservations(Generic[K]):
                 self._wake(key)
 
 
-def _with_grants(project: _ProjectQuota[K], before: Mapping[K, QuotaNeed]) -> dict[K, QuotaNeed]:
+def _with_grants[K: Hashable](project: _ProjectQuota[K], before: Mapping[K, QuotaNeed]) -> dict[K, QuotaNeed]:
     """Return the needs from before the quota was read, with the volumes that other threads were granted since."""
     granted = {key for key in before if key in project.entries and project.entries[key].is_granted}
     return {
@@ -292,7 +287,7 @@ def _with_grants(project: _ProjectQuota[K], before: Mapping[K, QuotaNeed]) -> di
     }
 
 
-def _shortage_for(
+def _shortage_for[K: Hashable](
     project: _ProjectQuota[K],
     entry: _RunEntry,
     request: QuotaRequest,

@@ -4,8 +4,6 @@ A shortage that ends when other runs finish is shown as WaitingForQuota, which i
 Stalled with QuotaTooSmall, and the run then does not block the queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -17,7 +15,7 @@ from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Allocation, QueuedShortage, QuotaNeed, QuotaRequest, QuotaState, Shortage
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.rules import L, age_seconds
+from cinderbank.runs.rules import age_seconds
 from cinderbank.runs.state import Memory, RunObserved
 from cinderbank.runs.steps import BackOff, ReconcileContext, Step, Wait
 from cinderbank.runs.transport.device import MoveVolume
@@ -80,7 +78,7 @@ def _nodes_project_state(state: QuotaState) -> QuotaState:
     return replace(state, need=need, has_begun=False)
 
 
-def request_admission(seen: L, context: ReconcileContext, ask: Callable[[L, ReconcileContext], L]) -> L:
+def request_admission[L: RunObserved](seen: L, context: ReconcileContext, ask: Callable[[L, ReconcileContext], L]) -> L:
     """Request a slot in the run queue, then quota through `ask`, and add what blocks the run. In this order a long
     queue costs no cloud request. If the quota was too small, check it first: a full queue must not hide that."""
     quota_first = intents.find(seen.memory, TOO_SMALL_SINCE) is not None
@@ -92,7 +90,7 @@ def request_admission(seen: L, context: ReconcileContext, ask: Callable[[L, Reco
     return seen if quota_first or seen.no_room is not None else ask(seen, context)
 
 
-def reserve_quota(
+def reserve_quota[L: RunObserved](
     seen: L,
     context: ReconcileContext,
     standing: QuotaState,
@@ -133,7 +131,7 @@ def reserve_quota(
     return replace(seen, memory=memory, shortage=shortage)
 
 
-def reserve_nodes_quota(seen: L, context: ReconcileContext, standing: QuotaState, step: Step) -> L:
+def reserve_nodes_quota[L: RunObserved](seen: L, context: ReconcileContext, standing: QuotaState, step: Step) -> L:
     """Reserve quota in the nodes' project if `step` moves the volume there, or add a temporary `shortage`. If waiting
     cannot help, let the step run: Cinder's refusal then leads to another transport."""
     devices = context.devices

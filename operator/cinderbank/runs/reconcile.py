@@ -11,13 +11,11 @@ any other step, and before an error of the observation is recorded, `ReconcileCo
 The caller may also carry the result of some steps over to the next reconciliation, which then publishes both.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Generic
+from typing import Any
 
 from cinderbank.errors import (
     BrokenInvariant,
@@ -34,8 +32,8 @@ from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_canceled_early
 from cinderbank.runs.conditions import ConditionInputs, phase_message, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, reset_backoff, with_error
-from cinderbank.runs.rules import L, progress_for_status
-from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity, RunObserved, RunReport, TempResource
+from cinderbank.runs.rules import progress_for_status
+from cinderbank.runs.state import Memory, Phase, Record, RunIdentity, RunObserved, RunReport, TempResource
 from cinderbank.runs.steps import (
     BackOff,
     Conclude,
@@ -62,7 +60,7 @@ from cinderbank.runs.wait_limits import (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RunKind(Generic[L]):
+class RunKind[L: RunObserved]:
     """The functions that differ between VolumeBackups and VolumeRestores."""
 
     observation: Callable[..., L]
@@ -120,7 +118,7 @@ class ReconcileResult:
     error: CinderbankError | None = None
 
 
-def reconcile_run(kind: RunKind[L], record: Record, context: ReconcileContext) -> ReconcileResult:
+def reconcile_run[L: RunObserved](kind: RunKind[L], record: Record, context: ReconcileContext) -> ReconcileResult:
     """Observe one backup or restore, take its next step, and write its status. Never raise an Exception."""
     now = context.clock.now()
     memory = intents.clamp_future_times(record.memory, now)
@@ -129,7 +127,7 @@ def reconcile_run(kind: RunKind[L], record: Record, context: ReconcileContext) -
     )
 
 
-def reconcile_blocked(
+def reconcile_blocked[L: RunObserved](
     kind: RunKind[L],
     record: Record,
     offline: OfflineContext,
@@ -152,7 +150,7 @@ def reconcile_blocked(
     return _publish(kind, initial, offline, memory, None, None, error, max_delay_seconds)
 
 
-def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
+def _take_step[L: RunObserved](kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
     """Observe, decide, record the intent, perform the step and publish. `initial` is the empty observation."""
     memory, now = initial.memory, initial.now
     observed: L | None = None
@@ -199,12 +197,12 @@ def _is_outdated(context: OfflineContext, *, is_locked: bool) -> bool:
     return isinstance(context, ReconcileContext) and not context.confirm_reads(is_locked)
 
 
-def _outdated_result(kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
+def _outdated_result[L: RunObserved](kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
     error = Conflict("the object, its BackupBank or a Secret has changed", retry_after_seconds=AFTER_EFFECT_SECONDS)
     return _unsaved_result(kind, initial, context, None, error)
 
 
-def _perform(step: Step, observed: RunObserved, context: OfflineContext, memory: M) -> M:
+def _perform[M: Memory](step: Step, observed: RunObserved, context: OfflineContext, memory: M) -> M:
     """Perform the step. Make a vanished resource a retryable error, and too many refusals a permanent one."""
     try:
         performed: M = step.perform(observed, context, memory)
@@ -227,7 +225,9 @@ def _perform(step: Step, observed: RunObserved, context: OfflineContext, memory:
         raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
 
 
-def _build_report(kind: RunKind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> RunReport:
+def _build_report[L: RunObserved](
+    kind: RunKind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None
+) -> RunReport:
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
     resources = _saved_temporaries(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
     if observed is not None and observed.unread is not None:
@@ -260,7 +260,7 @@ def _saved_temporaries(memory: Memory) -> tuple[TempResource, ...]:
     )
 
 
-def _publish(
+def _publish[L: RunObserved](
     kind: RunKind[L],
     initial: L,
     context: OfflineContext,
@@ -294,7 +294,7 @@ def _publish(
     return ReconcileResult(memory, report, seconds, name, error)
 
 
-def _unsaved_result(
+def _unsaved_result[L: RunObserved](
     kind: RunKind[L], initial: L, context: OfflineContext, step: Step | None, error: CinderbankError
 ) -> ReconcileResult:
     """Return the result after a failed status write: keep the old state, and observe everything again soon."""
@@ -307,7 +307,7 @@ def _unsaved_result(
     )
 
 
-def _emit_events(kind: RunKind[L], initial: L, records: Records, memory: Memory) -> None:
+def _emit_events[L: RunObserved](kind: RunKind[L], initial: L, records: Records, memory: Memory) -> None:
     """Create Events: one for each phase, each kind of error and each delay that lasts, but not for each retry."""
     before, deleting = initial.memory, initial.identity.deleting
     phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
@@ -323,7 +323,7 @@ def _emit_events(kind: RunKind[L], initial: L, records: Records, memory: Memory)
         records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
 
 
-def _may_carry_over(kind: RunKind[L], initial: L, memory: Memory, step: Step) -> bool:
+def _may_carry_over[L: RunObserved](kind: RunKind[L], initial: L, memory: Memory, step: Step) -> bool:
     """Return True if the status after a successful step may be left to the next reconciliation, which follows at once."""
     before = initial.memory
     if initial.identity.deleting or before.is_final:

@@ -15,8 +15,6 @@ The wait grows with each failure up to a limit. Its random part is computed from
 failures, so that a thousand objects do not retry in the same second, and a test can predict it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -40,7 +38,7 @@ from cinderbank.errors import (
 from cinderbank.facts import SnapshotFacts, UserMessage, VolumeFacts
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
-from cinderbank.runs.state import M, Memory, Phase, RecordedError, RunObserved, RunOutcome
+from cinderbank.runs.state import Memory, Phase, RecordedError, RunObserved, RunOutcome
 
 PERMANENT_FAILURES = (SourceGone, Unsupported, ResourceFailed, DataCorrupt)
 NO_TRANSFER_SLOT = "NoTransferSlot"
@@ -63,7 +61,7 @@ def as_cinderbank_error(error: Exception) -> CinderbankError:
     ).with_traceback(error.__traceback__)
 
 
-def with_error(
+def with_error[M: Memory](
     memory: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
 ) -> M:
     """Return the state after this error: with a back-off, whose jitter depends on `seed` (the UID), or as Failed.
@@ -88,7 +86,7 @@ def with_error(
     return replace(memory, failures=failures, last_error=recorded, next_try_at=now + wait)
 
 
-def with_failed_transfer(memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
+def with_failed_transfer[M: Memory](memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
     """Return the state after a failed transfer, with a growing back-off. `counts` charges it to `retry_limit`."""
     step = intents.TRANSFER_ERRORS if counts else intents.TRANSFER_OUTAGES
     started = intents.find(memory, intents.TRANSFER)
@@ -100,12 +98,12 @@ def with_failed_transfer(memory: M, error: CinderbankError, *, counts: bool, now
     return with_error(memory, error, now=now, seed=seed, performing=False, may_end=False)
 
 
-def with_outcome(memory: M, outcome: RunOutcome) -> M:
+def with_outcome[M: Memory](memory: M, outcome: RunOutcome) -> M:
     """Return the state with the run's outcome decided. The clean-up that follows starts with no failures."""
     return replace(memory, outcome=outcome, failures=0, next_try_at=None)
 
 
-def reset_backoff(memory: M, now: datetime) -> M:
+def reset_backoff[M: Memory](memory: M, now: datetime) -> M:
     """Clear the failures after a reconciliation without an error. Keep a back-off that is still running, unless it was
     for a transfer slot: the object was then woken because it has one."""
     has_waited = memory.last_error is not None and memory.last_error.reason == NO_TRANSFER_SLOT

@@ -13,12 +13,9 @@ reachable while the object may have resources there. Until then the finalizer st
 be reached. Only an object whose namespace is being deleted is released earlier (controllers/context/orphans.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from cinderbank.errors import CinderbankError, Forbidden, ResourceFailed, Retryable, Unavailable
 from cinderbank.facts import (
@@ -52,12 +49,8 @@ from cinderbank.runs.steps import (
 )
 from cinderbank.time_format import format_time
 
-L = TypeVar("L", bound=RunObserved)
-D = TypeVar("D", bound=Delete)
-R = TypeVar("R", SnapshotFacts, VolumeFacts, ImageFacts)
 
-
-def apply_rules(rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
+def apply_rules[L: RunObserved](rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
     """Return the step of the first rule that applies. If a rule raises, return a step that ends the run as Failed."""
     try:
         return next(step for rule in rules if (step := rule(o)) is not None)
@@ -89,7 +82,9 @@ UNUSABLE_SNAPSHOT = frozenset({"error", "error_deleting", "deleting"})
 UNUSABLE_IMAGE = frozenset({"killed", "deactivated"})
 
 
-def first_usable(resources: Sequence[R], useless: frozenset[str]) -> R | None:
+def first_usable[R: (SnapshotFacts, VolumeFacts, ImageFacts)](
+    resources: Sequence[R], useless: frozenset[str]
+) -> R | None:
     """Return the first (oldest) resource whose status is not in `useless`, or else the first of all, or None."""
     usable = [resource for resource in resources if resource.status not in useless]
     return next(iter(usable or resources), None)
@@ -326,7 +321,7 @@ def is_cleanup_failing(memory: Memory) -> bool:
     return max(memory.failures, *repeats, 0) >= FAILING_CLEANUP_TRIES
 
 
-def throttle_delete(o: RunObserved, delete: D) -> D | Wait:
+def throttle_delete[D: Delete](o: RunObserved, delete: D) -> D | Wait:
     """Return `delete`, or a growing wait if the deletion of the same resource was requested recently."""
     last = intents.find(o.memory, delete.intent)
     if last is None or last.resource_id != delete.resource_id:

@@ -4,13 +4,10 @@ controllers/runs/reconciler.py builds a `Record` from a custom resource, and wri
 status. The report is never read back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import TypeVar
 
 from cinderbank.errors import CinderbankError, ResourceFailed
 from cinderbank.facts import (
@@ -259,11 +256,7 @@ class Memory:
         return self.last_error if self.failures > 0 else None
 
 
-T = TypeVar("T")
-M = TypeVar("M", bound=Memory)
-
-
-def required(value: T | None) -> T:
+def required[T](value: T | None) -> T:
     """Return a value that the persisted state must have by now. Raise ResourceFailed (StatusLost) if it is None."""
     if value is None:
         raise ResourceFailed(

@@ -8,8 +8,6 @@ a resource whose response was lost has to be searched for. Other intents are wri
 repeated actions.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -35,7 +33,6 @@ from cinderbank.runs.pvc.interface import Pvcs
 from cinderbank.runs.quota import QuotaRequest, Shortage, check_quota_alone
 from cinderbank.runs.retry import to_recorded_error, with_failed_transfer, with_outcome
 from cinderbank.runs.state import (
-    M,
     Memory,
     Phase,
     RecordedError,
@@ -127,7 +124,7 @@ class Step(ABC):
     intent: ClassVar[str] = ""
     durable: ClassVar[bool] = False
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         """Return the persisted state with the intent of this step recorded."""
         if not self.intent:
             return memory
@@ -154,7 +151,7 @@ class Effect(Step):
 class Idle(Step):
     """Do nothing until the object changes."""
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         return memory
 
 
@@ -168,7 +165,7 @@ class Wait(Step):
     lacks_timeout: bool = field(default=False, compare=False)
     """True if the wait counts as a delay, even with a reason that runs/wait_limits.py treats as work or as queueing."""
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         return memory
 
 
@@ -178,7 +175,7 @@ class BackOff(Step):
 
     error: CinderbankError
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         raise self.error
 
 
@@ -186,14 +183,14 @@ class BackOff(Step):
 class AddFinalizer(Step):
     """Add the finalizer before the first effect, so that `kubectl delete` cannot leave resources behind."""
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         context.records.add_finalizer()
         return memory
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveFinalizer(Step):
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         context.records.remove_finalizer()
         return memory
 
@@ -204,7 +201,7 @@ class Conclude(Step):
 
     outcome: RunOutcome
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         outcome = self.outcome
         if outcome.phase is Phase.FAILED:
             error = RecordedError(outcome.reason, outcome.message, o.now, retryable=False)
@@ -219,7 +216,7 @@ class Finish(Step):
 
     outcome: RunOutcome
 
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         ended_at = memory.completed_at or o.now
         kept = intents.lost_requests(memory, o.now)
         if snapshot := intents.find(memory, intents.DELTA_SNAPSHOT):
@@ -231,7 +228,7 @@ class Finish(Step):
 class CancelTransfer(Effect):
     """End a running transfer, or discard the result of one that has ended. This is not a failure."""
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         return memory
 
@@ -244,7 +241,7 @@ class ForgetTransfer(Effect):
     counts: bool
     """True if it counts towards `retry_limit`. An outage never does."""
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         seed = o.identity.uid
         return with_failed_transfer(memory, self.error, counts=self.counts, now=o.now, seed=seed)
@@ -256,7 +253,7 @@ class ChooseTransport(Step):
 
     choice: TransportChoice
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.records.event(self.choice.reason, self.choice.message)
         return with_choice(memory, self.choice)
 
@@ -267,7 +264,7 @@ class FallBack(Effect):
 
     choice: TransportChoice
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         context.records.event(self.choice.reason, self.choice.message, warning=True)
         return with_fallback(memory, self.choice)
@@ -300,10 +297,10 @@ class Delete(Effect):
     because: CinderbankError | None = None
     """The failure that made the resource useless, to be shown to the user. None if it is simply not needed any more."""
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         return intents.mark_delete_begun(memory, self.intent, self.resource_id, now)
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         self.delete(context)
         if self.because is None:
             return memory
@@ -336,7 +333,7 @@ class DeleteSecret(Delete):
     intent = "delete-secret"
     kind = "secret"
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         self.delete(context)
         return intents.mark_done(memory, self.intent)
 
@@ -349,7 +346,7 @@ class DeleteVolume(Delete):
     intent = "delete-volume"
     kind = "volume"
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         return Delete.perform(self, o, replace(context, cinder=cinder_for(self.resource_id, o, context)), memory)
 
     def delete(self, context: ReconcileContext) -> None:

@@ -1,7 +1,5 @@
 """Which metadata and image properties of a volume fit into a backup, and how a message names those that are lost."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

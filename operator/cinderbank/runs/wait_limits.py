@@ -12,8 +12,6 @@ Every reconciliation ends here, so no rule has to limit its own waits and retrie
 A failed attempt that got no further than an earlier one counts as delay. docs/reference/timeouts.md lists the limits.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -21,7 +19,7 @@ from cinderbank.errors import CinderbankError, Permanent, needs_human
 from cinderbank.facts import JobRunning
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import DelayState, M, Memory, Phase, RunDelay, RunObserved, RunOutcome
+from cinderbank.runs.state import DelayState, Memory, Phase, RunDelay, RunObserved, RunOutcome
 from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetTransfer, Step, Wait
 
 STALLED_SECONDS = 900
@@ -98,7 +96,7 @@ def timeout_outcome(memory: Memory, now: datetime, max_seconds: int = MAX_DELAY_
     return RunOutcome(Phase.FAILED, delay.reason, message, now)
 
 
-def with_delay(memory: M, o: RunObserved, step: Step | None, error: CinderbankError | None) -> M:
+def with_delay[M: Memory](memory: M, o: RunObserved, step: Step | None, error: CinderbankError | None) -> M:
     """Return the state with its delay updated after a reconciliation. `step` is None if nothing could be observed."""
     outcome, job = memory.outcome, o.transfer
     is_idle = memory.is_final and not o.identity.deleting

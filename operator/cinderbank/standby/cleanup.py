@@ -1,7 +1,5 @@
 """Deletes what a standby no longer needs, and applies spec.deletionPolicy to the volumes that it no longer selects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 

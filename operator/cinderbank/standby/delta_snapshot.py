@@ -6,8 +6,6 @@
 4. Flattening changes the image's stamp, so a second update compares the volume. Otherwise the failover would have to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cinderbank.api.volume_standby import StandbyVolume

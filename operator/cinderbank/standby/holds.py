@@ -1,7 +1,5 @@
 """Holds: a volume that may have the only copy of its data is overwritten neither by an update nor by a failover."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import datetime
 

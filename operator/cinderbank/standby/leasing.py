@@ -3,8 +3,6 @@
 The recovery point survives each step: it is in the volume, in a snapshot, or in both.
 """
 
-from __future__ import annotations
-
 from cinderbank.api.volume_standby import StandbyLease, StandbyVolume, VolumeExtension
 from cinderbank.backup.steps import CreateSnapshot
 from cinderbank.backup.steps import CreateVolume as CreateClone

@@ -1,14 +1,11 @@
 """What one reconciliation of a VolumeStandby has observed in Cinder, the bank and the VolumeRestores."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import TypeVar
 
 from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeStandbySpec
 from cinderbank.errors import CinderbankError
@@ -29,7 +26,6 @@ CINDER_TIMEOUT = timedelta(minutes=10)
 """How long a handover waits for a snapshot, and when the status reports an unfinished request."""
 _CLONE_TIMEOUT = timedelta(hours=6)
 """Some backends copy all data of a clone, and so does Ceph when it flattens one."""
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,7 +112,7 @@ def tag_of(key: Key) -> str:
     return f"{key.namespace}/{key.name}"[:255]
 
 
-def group_by(items: Iterable[_T], key: Callable[[_T], str]) -> Mapping[str, list[_T]]:
+def group_by[T](items: Iterable[T], key: Callable[[T], str]) -> Mapping[str, list[T]]:
     groups = defaultdict(list)
     for each in items:
         groups[key(each)].append(each)

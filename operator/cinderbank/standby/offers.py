@@ -1,7 +1,5 @@
 """Translates an entry of a VolumeStandby into what one restore needs to know: its lease, or why it gets none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cinderbank.api.view import VolumeStandby

@@ -1,7 +1,5 @@
 """The transitions that follow from what Cinder, the restores and the bank report. A run's volumes advance together."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from cinderbank import lineage

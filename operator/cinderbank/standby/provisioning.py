@@ -1,7 +1,5 @@
 """Gives a MISSING entry its volume: an adopted one, a clone for spec.delta, or an empty one."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from cinderbank.api.volume_standby import StandbyVolume

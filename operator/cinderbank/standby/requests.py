@@ -1,7 +1,5 @@
 """Builds a standby's requests for volumes and snapshots, and records their failures in the entry."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from cinderbank.api.volume_standby import LeaseRefusal, StandbyVolume

@@ -3,8 +3,6 @@
 This module chooses who gets a volume. provisioning.py creates or adopts it, and leasing.py prepares it for a restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cinderbank.api.volume_standby import StandbyVolume

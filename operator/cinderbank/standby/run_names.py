@@ -4,8 +4,6 @@ Volumes whose targets have the same name advance together. The name is the ID of
 suffix /SOURCE where a volume or a server advances without the rest of its run.
 """
 
-from __future__ import annotations
-
 from cinderbank.bank.catalog.run_choice import RunChoice
 from cinderbank.lineage import MADE_AS_BATCH, MADE_AS_SET
 

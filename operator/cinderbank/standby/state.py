@@ -43,11 +43,9 @@ Two things are independent of the state: a hold (holds.py), and whether Cinder p
 volume (`is_verified`). The state is derived, never stored; the status field `state` is a summary for users (status.py).
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from enum import Enum, auto
-from typing import Any, TypeVar
+from typing import Any
 
 from cinderbank.api.volume_standby import StandbyBackup, StandbyFailure, StandbyVolume
 from cinderbank.model import ApiModel
@@ -55,7 +53,6 @@ from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.runs.retry import BackoffCurve
 
 RETRY_BACKOFF = BackoffCurve(15, 3600)
-_M = TypeVar("_M", bound=ApiModel)
 
 
 class EntryState(Enum):
@@ -117,7 +114,7 @@ def is_leaving_its_run(entry: StandbyVolume) -> bool:
     return state_of(entry) in AWAITING_HANDOVER and not is_same(entry.content, entry.recovery_point)
 
 
-def copy_with(model: _M, **changes: Any) -> _M:
+def copy_with[M: ApiModel](model: M, **changes: Any) -> M:
     return model.model_copy(update=changes)
 
 

@@ -1,7 +1,5 @@
 """Computes what the status of a VolumeStandby shows to users: a summary of each volume, and the conditions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

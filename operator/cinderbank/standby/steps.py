@@ -1,8 +1,6 @@
 """The requests of a VolumeStandby, in addition to the volume and snapshot steps of backups and restores. Each may be
 repeated: what it creates is found again by its name, and cleanup.py deletes a duplicate."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ etcd stores the full object for each write, so a write for each step of each vol
 number. A change that is not written is not acted on, and the next reconciliation derives it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime

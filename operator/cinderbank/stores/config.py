@@ -1,7 +1,5 @@
 """The settings of a bank. A BackupBank, a bank file and a URL each give one BankConfig."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Annotated

@@ -5,8 +5,6 @@ vanish from sight when the disk is mounted again. A new bank in the place of a m
 bucket and its encryption keys.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import os

@@ -5,8 +5,6 @@ Every operation opens these directories one by one from the root. So no symbolic
 revalidates what it has cached of them.
 """
 
-from __future__ import annotations
-
 import errno
 import heapq
 import os
@@ -156,7 +154,7 @@ class FilesystemStore(ObjectStore):
         with self._operation(prefix) as stack:
             try:
                 folder = self._open_path(stack, folders)[-1]
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 self._require_root()
                 return
             yield from self._walk(folder, base, name_prefix, start_after, groups=bool(delimiter))
@@ -294,7 +292,7 @@ class FilesystemStore(ObjectStore):
             with self._operation("/".join(folders), writes=True) as stack:
                 try:
                     path = self._open_path(stack, folders)
-                except (FileNotFoundError, NotADirectoryError):
+                except FileNotFoundError, NotADirectoryError:
                     self._require_root()
                     continue
                 for names in group:
@@ -302,7 +300,7 @@ class FilesystemStore(ObjectStore):
                         self._had_header = False
                     try:
                         os.unlink(names[-1], dir_fd=path[-1])
-                    except (FileNotFoundError, IsADirectoryError):
+                    except FileNotFoundError, IsADirectoryError:
                         pass
                     except PermissionError as error:
                         failures.append(DeleteFailure("/".join(names), errno.errorcode[error.errno or errno.EPERM]))
@@ -397,7 +395,7 @@ def _open_directory(stack: ExitStack, name: str, parent: int) -> int:
 def _exists(name: str, parent: int) -> bool:
     try:
         os.stat(name, dir_fd=parent, follow_symlinks=False)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 

@@ -10,8 +10,6 @@ An empty directory records the host that wrote last. It gives the name for messa
 expired that it was replaced. Where locks do not reach other hosts, the record alone decides.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import hashlib

@@ -1,7 +1,5 @@
 """Reads the mount tables of Linux: whether a path lies on a disk that is not mounted, and how far its locks reach."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lists the banks under the prefix of a ClusterBackupBank."""
 
-from __future__ import annotations
-
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import InvalidSpec

@@ -1,7 +1,5 @@
 """Opens the store and the bank of a BankConfig. Nothing is read or written before their first use."""
 
-from __future__ import annotations
-
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.limiter import RequestLimiter

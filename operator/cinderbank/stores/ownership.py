@@ -4,8 +4,6 @@ Everything is created private, whatever the umask, and is then opened to the ban
 never get access. What root creates goes to the bank's owner, who could otherwise no longer write there.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

@@ -6,8 +6,6 @@ it has answered                                     for `Patience.seconds`
 a wait was in vain, or the user has interrupted it  twice, so that the clean-up does not wait again
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

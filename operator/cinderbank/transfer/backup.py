@@ -1,7 +1,5 @@
 """Copies a volume, as a device or a Glance image, into a bank. The operator commits the backup afterwards."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from cinderbank.bank import layout

@@ -3,8 +3,6 @@
 Stamps replace only the reading. The pipeline still reads an unchanged chunk whose stored form must not be reused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 

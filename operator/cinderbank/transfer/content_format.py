@@ -5,8 +5,6 @@ one that looks like LUKS cannot be uploaded that way at all. docs/transport.md h
 of oslo.utils, which Cinder and Glance use, detect the format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 

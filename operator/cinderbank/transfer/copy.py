@@ -5,8 +5,6 @@ with the same memory (`pipeline`). Its base is an earlier backup of the volume i
 so its content hash is the same if neither bank is encrypted. `copy_reads` decides which chunks it downloads.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -7,8 +7,6 @@ storage system, these cannot miss a change: the bytes were verified against that
 The pipeline still downloads an unchanged chunk whose stored form must not be reused (docs/adr/0084).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 

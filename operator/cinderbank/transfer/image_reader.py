@@ -1,7 +1,5 @@
 """Reads the Glance image of a volume, raw or VDI, and cuts it into chunks."""
 
-from __future__ import annotations
-
 import hashlib
 import struct
 import sys
@@ -12,7 +10,7 @@ from dataclasses import dataclass
 from itertools import chain
 from queue import SimpleQueue
 from types import TracebackType
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 import numpy as np
 
@@ -114,8 +112,6 @@ def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[DataExtent
         raise ImageEndedEarly(f"the image ended after {total} of {size_bytes} bytes")
 
 
-AnyBuffer = TypeVar("AnyBuffer", bytes, Buffer)
-
 MAX_HASH_QUEUE_BYTES = 8 << 20
 """The maximum number of bytes that wait to be hashed (and one block, however large)."""
 
@@ -179,7 +175,7 @@ class HashThread:
         if error is None and self._failure is not None:
             raise self._failure
 
-    def through(self, blocks: Iterable[AnyBuffer]) -> Iterator[AnyBuffer]:
+    def through[AnyBuffer: (bytes, Buffer)](self, blocks: Iterable[AnyBuffer]) -> Iterator[AnyBuffer]:
         """Yield the same blocks, and hash each of them."""
         for block in blocks:
             self.update(block)

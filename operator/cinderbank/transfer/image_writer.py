@@ -1,7 +1,5 @@
 """Converts a backup into a raw or qcow2 image while it is uploaded."""
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from abc import ABC, abstractmethod

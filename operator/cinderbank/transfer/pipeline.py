@@ -1,7 +1,5 @@
 """Hashes, compresses and uploads the chunks of a volume in parallel."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence

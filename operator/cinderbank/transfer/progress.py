@@ -1,7 +1,5 @@
 """Reports the progress of a transfer, and the remaining time once it can be estimated."""
 
-from __future__ import annotations
-
 import threading
 import time
 from bisect import bisect_right

@@ -1,7 +1,5 @@
 """Copies a backup from a bank into a Glance image or a device, and compares either with a backup."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

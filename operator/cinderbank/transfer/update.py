@@ -1,7 +1,5 @@
 """The job that updates a standby volume to a backup."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from cinderbank.bank.bank import StoredBank

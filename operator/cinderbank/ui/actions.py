@@ -1,7 +1,5 @@
 """The routes of the web UI: lists, restores, and the changes in `mutations.py`. Nothing else reaches the API server."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

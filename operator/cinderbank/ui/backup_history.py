@@ -3,8 +3,6 @@
 A mark is "good", "partly" or "bad", or empty if unknown. It needs evidence from an object about that exact backup.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Builds the rows that show ClusterBackupBanks to an administrator. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import datetime

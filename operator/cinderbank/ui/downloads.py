@@ -1,7 +1,5 @@
 """Single-use tickets for downloads, because a browser cannot send the token when it follows a link."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import threading
@@ -26,7 +24,7 @@ class Download:
     name: bytes
     size_bytes: int | None
     """None if it is known only at the end."""
-    pieces: Callable[[], Generator[bytes, None, None]]
+    pieces: Callable[[], Generator[bytes]]
 
     def headers(self) -> dict[str, str]:
         """Return the headers that make a browser save the file without showing it, and detect truncation."""
@@ -99,7 +97,7 @@ class Downloads:
         except CinderbankError as error:
             message = error.message
             raise
-        except (ConnectionError, TimeoutError):
+        except ConnectionError, TimeoutError:
             message = INTERRUPTED_MESSAGE
             raise
         finally:
@@ -114,7 +112,7 @@ class Downloads:
         return entry
 
 
-def _read_with_size_check(entry: _TicketState) -> Generator[bytes, None, None]:
+def _read_with_size_check(entry: _TicketState) -> Generator[bytes]:
     size_bytes, held = entry.download.size_bytes, b""
     with closing(entry.download.pieces()) as pieces:
         for piece in filter(None, pieces):

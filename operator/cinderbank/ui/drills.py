@@ -1,7 +1,5 @@
 """The mutation that tests the restore of one backup, with the object that `cinderbank drill` creates."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

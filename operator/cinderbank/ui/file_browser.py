@@ -1,7 +1,5 @@
 """The routes for the files of a backup. Each path component is sent as base64, along with its display text."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 import threading
@@ -133,7 +131,7 @@ class FileBrowser:
                     f"{escape_name(real_path)} has no content of its own; download the directory that contains it"
                 )
 
-            def pieces() -> Generator[bytes, None, None]:
+            def pieces() -> Generator[bytes]:
                 with self._appliance.lent(source, None) as acquired:
                     acquired.mount(system)
                     members = (each for each in acquired.members(real_path, file, top))

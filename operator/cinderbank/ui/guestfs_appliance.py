@@ -1,13 +1,11 @@
 """Runs at most one libguestfs appliance (a virtual machine), which one request at a time may use."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone
 
@@ -23,15 +21,11 @@ class RunningAppliance(Protocol):
     def is_usable(self) -> bool: ...
 
 
-K = TypeVar("K")
-V = TypeVar("V", bound=RunningAppliance)
-
-
 class ApplianceNotReady(Conflict):
     """The appliance cannot be used yet. The reason is Starting or Busy."""
 
 
-class Appliance(Generic[K, V]):
+class Appliance[K, V: RunningAppliance]:
     """Runs the appliance that `opener` starts for a backup. While in use, it stops only if `run` ends. Thread-safe."""
 
     def __init__(self, opener: Callable[[K], AbstractContextManager[V]], idle_seconds: float = IDLE_SECONDS) -> None:

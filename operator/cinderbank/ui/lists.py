@@ -1,7 +1,5 @@
 """Decides what the page lists: volumes, backups, runs, problems, policies and banks. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime

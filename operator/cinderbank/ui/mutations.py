@@ -1,7 +1,5 @@
 """Runs each change of the web UI, except a restore, in three steps: offer, propose, confirm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 

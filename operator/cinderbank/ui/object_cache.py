@@ -1,8 +1,6 @@
 """Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind. So the web
 UI never waits for the API server, and shows the last known state during an outage."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The mutations that retry, cancel or delete an object. A plan applies only to the object with the same uid."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Literal

@@ -3,8 +3,6 @@
 It asks about each permission. A SelfSubjectRulesReview would be one request, but it omits what a webhook grants, such as
 that of Keystone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import get_args

@@ -1,7 +1,5 @@
 """The safeguards of every change in the web UI: a permission check, a plan first, and one start for each plan."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence

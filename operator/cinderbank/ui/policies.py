@@ -1,7 +1,5 @@
 """The mutations of an existing policy: run now, suspend, resume and edit."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

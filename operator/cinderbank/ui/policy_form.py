@@ -1,7 +1,5 @@
 """Converts between the spec of a policy and the text fields that edit it. Pure functions."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

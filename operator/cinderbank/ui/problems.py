@@ -1,7 +1,5 @@
 """Builds the list of problems. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict

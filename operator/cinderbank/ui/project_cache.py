@@ -3,8 +3,6 @@
 Before there is a policy, no Kubernetes object names them. A namespace's Secret decides which address is contacted, so
 this reads only the user's own namespace, and those that the user asks for."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Mapping, Sequence

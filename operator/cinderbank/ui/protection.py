@@ -1,7 +1,5 @@
 """The mutations that protect a volume: one backup now, or a new policy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Keeps the names of restored volumes and PVCs apart. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Rolls a PVC back to one backup, and other PVCs to the same run, with the set that `cinderbank rollback` creates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -11,8 +11,6 @@
 | hostile texts | The page inserts only text nodes, and its policy lets the browser refuse everything else. |
 """
 
-from __future__ import annotations
-
 import json
 import re
 import secrets
@@ -166,7 +164,7 @@ class _Handler(BaseHTTPRequestHandler):
             return 401, {"error": "Open the newest link that `cinderbank ui` has printed. Each link works once."}
         try:
             action, request = self.server.actions[self.path], json.loads(body)
-        except (KeyError, ValueError, RecursionError):
+        except KeyError, ValueError, RecursionError:
             return 400, {"error": "The action is unknown, or the request is not JSON."}
         try:
             return 200, action(request)

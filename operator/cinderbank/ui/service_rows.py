@@ -1,7 +1,5 @@
 """Builds the rows of what works continuously: policies, standbys and banks. Pure functions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """The badge of a row. Green needs a healthy status, and no evidence against it from other objects. Pure functions."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cinderbank.client.advice import ObjectProblem

@@ -1,7 +1,5 @@
 """Polls the PVCs, the PersistentVolumes and the operator's Deployments, as far as the user may list them."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 

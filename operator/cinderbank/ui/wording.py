@@ -1,7 +1,5 @@
 """Rewords advice that names a field or a command where the page has a button. Pure functions."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ Only the tests that have the server's kind as a parameter are then selected. The
 Only test_transfer.py needs the test environment, for Glance. It is deselected if there is none.
 """
 
-from __future__ import annotations
-
 import tempfile
 import uuid
 from collections.abc import Container, Iterable, Iterator

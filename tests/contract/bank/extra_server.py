@@ -1,7 +1,5 @@
 """Describes an S3 server outside the test environment to the tests of this folder. See conftest.py."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Tests exports to block devices, and what root does to a user's files. Each test creates its own loop devices."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct

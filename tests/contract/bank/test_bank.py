@@ -1,7 +1,5 @@
 """Creates, restores and deletes a backup on every supported store."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.bank import layout

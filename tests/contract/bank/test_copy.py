@@ -1,7 +1,5 @@
 """Tests copies between banks on real S3 servers and in directories, also after the copying process was killed."""
 
-from __future__ import annotations
-
 import os
 import queue
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 It needs root. Each mount is of a file system that the test has made.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -4,8 +4,6 @@ CINDERBANK_WRITE_MEASUREMENTS=1 writes the rows of the servers that run, with th
 them. Without it, the rows are compared with new measurements, except for the times.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from concurrent.futures import ThreadPoolExecutor

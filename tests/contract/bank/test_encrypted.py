@@ -1,7 +1,5 @@
 """Creates, restores and deletes an encrypted backup on every supported store, while its keys are replaced."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests garbage collection on every supported store."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

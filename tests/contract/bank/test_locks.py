@@ -1,7 +1,5 @@
 """Tests versions, locks and the printed rights on real stores. The first tests also hold for the store in memory."""
 
-from __future__ import annotations
-
 import json
 import time
 import uuid
@@ -177,7 +175,9 @@ def test_what_the_printed_rights_refuse(server):
 def test_the_printed_lifecycle_rule_is_accepted(server):
     def xml(name, value):
         inner = (
-            "".join(map(xml, value, value.values())) if isinstance(value, dict) else str(value).replace("True", "true")
+            "".join(map(xml, value, value.values(), strict=False))
+            if isinstance(value, dict)
+            else str(value).replace("True", "true")
         )
         return f"<{name}>{inner}</{name}>"
 

@@ -1,7 +1,5 @@
 """Runs the contract of an object store on moto, an independent implementation of S3 and STS. It needs no rig."""
 
-from __future__ import annotations
-
 import uuid
 from contextlib import closing
 from datetime import UTC, datetime

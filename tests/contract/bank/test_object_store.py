@@ -1,7 +1,5 @@
 """Tests what the bank requires of an object store, on every supported store."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that S3 keys without write access can read a bank, and that a refused write names the missing right."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the error messages for what real S3 servers refuse."""
 
-from __future__ import annotations
-
 import socket
 import uuid
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Session tokens and web identities of a real MinIO."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

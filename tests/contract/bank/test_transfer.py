@@ -1,7 +1,5 @@
 """Runs `cinderbank job` between a real Glance and a real S3 server or a directory: backup and restore."""
 
-from __future__ import annotations
-
 import json
 import os
 import queue

@@ -1,7 +1,5 @@
 """Runs transfers with a bank in a directory, either in this process or as `cinderbank job`."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """The Ceph that these tests use: that of the test environment, or a cluster of the release in CINDERBANK_CEPH."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

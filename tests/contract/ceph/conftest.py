@@ -1,7 +1,5 @@
 """Gives each module its own pools and keys in Ceph, and each test a bank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

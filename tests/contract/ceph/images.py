@@ -1,7 +1,5 @@
 """Creates RBD images and snapshots with the names that Cinder gives them. Ceph takes about a second for each snapshot."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import subprocess

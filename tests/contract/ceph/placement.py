@@ -3,8 +3,6 @@
 Each change is a context manager. Its body runs while the change is under way or in force.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -6,8 +6,6 @@
 Unknown options go to pytest.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """`cinderbank doctor` tells what a key may do in a real Ceph, and its commands create keys that pass."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Tests that the memory of a job does not depend on the size of the image."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

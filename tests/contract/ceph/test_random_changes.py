@@ -3,8 +3,6 @@
 These tests kill OSDs, so nothing else may use their Ceph meanwhile. With three OSDs (release.py), they also move PGs.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext

@@ -1,7 +1,5 @@
 """Tests that apply only to a newer release of Ceph. release.py runs them."""
 
-from __future__ import annotations
-
 import ctypes
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests which image a job opens if a name exists twice or is mirrored. Two pools stand for two clusters."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests the job's side of the Ceph transport on real Ceph, with keys that have the least capabilities."""
 
-from __future__ import annotations
-
 import base64
 import ctypes
 import random

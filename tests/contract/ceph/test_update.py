@@ -1,7 +1,5 @@
 """Tests the update of a standby volume on real Ceph."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Renders the chart with Helm: the values that platforms set, and the chart as a part of another."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -4,8 +4,6 @@
 IMAGE.truth: what the mounted file system showed at that moment.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import random

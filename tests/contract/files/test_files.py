@@ -1,7 +1,5 @@
 """Reads files of backups with the real libguestfs. Needs root to make the images, and no rig."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

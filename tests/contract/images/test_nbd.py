@@ -1,7 +1,5 @@
 """Real clients read backups from `cinderbank bank serve`. The tests with nbdcopy need the Debian tree, and run nightly."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests our VDI reader and qcow2 writer against qemu-img, which Cinder uses."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

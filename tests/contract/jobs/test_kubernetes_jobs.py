@@ -1,7 +1,5 @@
 """Runs the tests of child processes with Kubernetes Jobs, and adds those that only apply to Jobs."""
 
-from __future__ import annotations
-
 import os
 import queue
 import sys

@@ -1,7 +1,5 @@
 """Tests the port `Claims` (PersistentVolumeClaims) on the fake and on a real API server."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

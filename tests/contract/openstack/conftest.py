@@ -1,7 +1,5 @@
 """The clouds that these tests run against: the fakes, and a project in a real cloud of the rig."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

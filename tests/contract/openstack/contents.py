@@ -1,7 +1,5 @@
 """Creates the volume contents that tests.fakes.contents describes in words, with qemu-img."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,11 +1,9 @@
 """What these tests must do in a cloud that the ports do not offer, for the fake and for a real cloud."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 from uuid import uuid4
 
 from openstack.connection import Connection
@@ -24,7 +22,6 @@ from tests.fakes.glance import FakeGlance
 from tests.stage.cloud import without_keep_alive
 
 GIVE_UP_SECONDS = 270.0
-Seen = TypeVar("Seen")
 
 
 class Site(Protocol):
@@ -56,7 +53,7 @@ class Site(Protocol):
         """Whether a volume's bytes are these; None where nobody can look at them."""
         ...
 
-    def until(self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
+    def until[Seen](self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
         """Look again until it is good; fails when that takes too long."""
         ...
 
@@ -132,7 +129,7 @@ class RealSite:
         with open(self._export / f"volume-{volume_id}", "rb") as disk:
             return disk.read(len(data)) == data
 
-    def until(self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
+    def until[Seen](self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
         deadline = time.monotonic() + GIVE_UP_SECONDS
         while not good(seen := look()):
             assert time.monotonic() < deadline, f"still: {seen}"
@@ -199,7 +196,7 @@ class FakeSite:
     def still_holds(self, volume_id: VolumeId, content: str) -> bool | None:
         return self.cloud.volumes[volume_id].content == content
 
-    def until(self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
+    def until[Seen](self, look: Callable[[], Seen], good: Callable[[Seen], bool]) -> Seen:
         for _ in range(int(GIVE_UP_SECONDS)):
             if good(seen := look()):
                 return seen

@@ -1,7 +1,5 @@
 """Tests what `ports.Cinder` promises, on the fake and on a real Cinder."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 

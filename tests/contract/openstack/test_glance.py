@@ -1,7 +1,5 @@
 """Tests what `ports.Glance` promises, on the fake and on a real Glance."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from tests.contract.openstack.site import Site

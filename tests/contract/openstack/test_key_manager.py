@@ -1,7 +1,5 @@
 """Tests what `ports.KeyManager` promises, on the fake and on a real Barbican."""
 
-from __future__ import annotations
-
 import os
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """The test environment's Keystone keeps concurrent callers apart, which the workers of a suite rely on."""
 
-from __future__ import annotations
-
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor

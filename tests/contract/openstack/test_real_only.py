@@ -1,7 +1,5 @@
 """Tests what only a real cloud has: quotas, credentials, access policies and its error messages."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

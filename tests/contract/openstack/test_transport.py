@@ -3,8 +3,6 @@
 ADR 76 has the whole table. These tests cover the rows with different results.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import ExitStack

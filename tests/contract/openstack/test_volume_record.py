@@ -1,8 +1,6 @@
 """Tests what Cinder's record of a volume shows, on the fake and on a real Cinder. A standby relies on it to prove that
 nobody has attached its volume."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

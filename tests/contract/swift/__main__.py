@@ -3,8 +3,6 @@
 Other arguments replace those of pytest. The tests that use Cinder or Glance run only if the test environment is up.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal

@@ -1,7 +1,5 @@
 """A Swift with three replicas and the region RegionOne, and the command line of a user who has a bucket in it."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Backs up a Cinder volume to Swift, and restores it. It needs the test environment."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Runs the commands on Swift, and checks the limits that docs/stores.md states."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 from dataclasses import replace

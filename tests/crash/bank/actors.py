@@ -1,7 +1,5 @@
 """The writers, deleters, readers and collections that run at the same time in these tests."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """What the bank runs side by side runs in a random order here, the same in each run of a test."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

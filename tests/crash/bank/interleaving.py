@@ -1,7 +1,5 @@
 """Runs the real bank code of two sites in random order, one request at a time."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from datetime import timedelta

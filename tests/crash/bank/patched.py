@@ -1,7 +1,5 @@
 """Writes the chunks of a backup with patches in one thread, so that a test decides the order of all requests."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

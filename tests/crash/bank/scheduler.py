@@ -5,8 +5,6 @@ run. An actor that is killed gets `Crash` at its next request, and at every one 
 What an actor runs side by side, runs in its thread too, in an order that the seed chooses.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -5,7 +5,9 @@ from itertools import count
 
 import pytest
 
+from cinderbank.bank.catalog.listing import BackupFilter, list_backup_keys
 from cinderbank.bank.layout import CommitKey
+from cinderbank.bank.metadata.state import read_manifest
 from cinderbank.errors import StoreFull
 from tests.crash.bank.test_deletions import crash_at_write
 from tests.crash.bank.whole_bank import DATA, DISK, PARIS, READER, WholeBank, copy_of, numbered
@@ -51,6 +53,29 @@ def test_each_volume_gets_one_record():
     assert_only_the_others_are_left(whole, whole.store, old)
     records = [key for verb, key in whole.store.requests if verb == "PUT" and f"{PARIS}/rolls/" in key]
     assert len(records) == len(HISTORIES)
+
+
+def manifests_in(whole):
+    keys = [CommitKey(*each) for each in list_backup_keys(whole.store, BackupFilter(PARIS))]
+    return [read_manifest(whole.store, *key, None)[0] for key in keys]
+
+
+def test_manifests_that_the_caller_has_read_are_not_read_again():
+    whole, old = two_volumes()
+    already_read = manifests_in(whole)
+    whole.store.requests.clear()
+    whole.bank(PARIS).delete_all(old, lambda backup_id: None, already_read)
+    assert [key for verb, key in whole.store.requests if verb == "GET" and "manifest" in key] == []
+    assert_only_the_others_are_left(whole, whole.store, old)
+
+
+def test_a_backup_made_after_the_caller_has_read_the_manifests_keeps_its_chunks():
+    whole, old = two_volumes()
+    already_read = manifests_in(whole)
+    old.append(CommitKey(PARIS, numbered(len(HISTORIES[DISK])), DISK))
+    whole.back_up(PARIS, numbered(20), DISK, "aYcQ")
+    whole.bank(PARIS).delete_all(old, lambda backup_id: None, already_read)
+    assert_only_the_others_are_left(whole, whole.store, old)
 
 
 def test_the_repeat_finishes_what_was_killed_at_any_write():

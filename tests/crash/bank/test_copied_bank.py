@@ -1,7 +1,5 @@
 """A bucket is copied in any order while collections run on both sides: no backup is lost."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
 from itertools import product

@@ -1,7 +1,5 @@
 """A copy to another bank is killed at every request: no incomplete copy counts as a backup."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Deletions in an order that once lost shared chunks, or never freed their space."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """Kills a backup, a deletion and a garbage collection in a directory with SIGKILL, before each change of a file."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

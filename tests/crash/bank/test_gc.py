@@ -1,7 +1,5 @@
 """Collections are killed, frozen or run twice at once, and clocks are wrong: no needed chunk is deleted."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Two sites work in one bank in random order: no backup loses a chunk that it needs."""
 
-from __future__ import annotations
-
 import os
 from functools import partial
 from itertools import count

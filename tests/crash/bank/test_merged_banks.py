@@ -1,7 +1,5 @@
 """Objects of an encrypted bank are copied into the folder of another bank: nothing of either is lost."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

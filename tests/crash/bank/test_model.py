@@ -1,7 +1,5 @@
 """Runs the model of the bank's protocol. Without any one of its rules, the tests must find a lost backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import fields
 

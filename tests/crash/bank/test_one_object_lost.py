@@ -1,7 +1,5 @@
 """One object of a bank is deleted, truncated or changed: every backup that still has its chunks can be restored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Creates a bank that contains every kind of object, and checks that its backups can be restored."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import random

@@ -23,8 +23,6 @@ Measured here, Cinder 29, Glance 33, Barbican 23, castellan 5.8, application cre
   encryption of a volume type is for administrators only (403).
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING

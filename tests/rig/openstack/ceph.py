@@ -1,7 +1,5 @@
 """Starts a small Ceph cluster with cephx, for volumes on RBD and for the S3 server radosgw."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

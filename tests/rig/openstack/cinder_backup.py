@@ -5,8 +5,6 @@ compression, and a backup chooses one by its availability zone. What the driver 
 (boto3) has a folder of its own, so that the environment of the sites is the same with and without.
 """
 
-from __future__ import annotations
-
 import os
 from itertools import product
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Asks Cinder whether its own processes are alive."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -35,5 +33,5 @@ def _get(site: Site, path: str) -> dict:  # type: ignore[type-arg]
     """The answer; {} while nobody answers well."""
     try:
         return dict(site.admin.call("GET", site.volume_url + path))
-    except (RestError, OSError):
+    except RestError, OSError:
         return {}

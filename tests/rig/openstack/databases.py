@@ -1,7 +1,5 @@
 """Starts MariaDB and RabbitMQ, which all sites share."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

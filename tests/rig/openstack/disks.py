@@ -5,8 +5,6 @@ qemu-storage-daemon makes a file with FUSE first: not every kernel has rbd, nbd 
 such a device takes FALLOC_FL_PUNCH_HOLE as a discard, which may leave the old bytes. BLKZEROOUT works.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import stat

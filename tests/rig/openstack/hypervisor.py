@@ -5,8 +5,6 @@ no /dev/kvm is needed. A port is a tap device that leads nowhere. Root disks are
 `root_disks_on_ceph`, and QEMU opens the Cinder volumes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

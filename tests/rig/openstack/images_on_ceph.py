@@ -6,8 +6,6 @@ can delete an image with clones depends on Ceph's clone format. With format 1 (a
 trash. https://docs.ceph.com/en/latest/rbd/rbd-openstack/
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Installs Keystone, Glance and Cinder into a Python environment, once per machine and lock file."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil
@@ -13,6 +11,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from tests import bootstrap
 from tests.rig.commands import run
 from tests.rig.locks import exclusive
 from tests.rig.part import Environment, Part
@@ -21,7 +20,8 @@ if TYPE_CHECKING:
     from tests.rig.rig import Rig
 
 LOCK_FILE = Path(__file__).with_name("requirements.lock")
-# Debian 12 has its rbd and rados modules for this version only.
+# Debian 12 has its rbd and rados modules for this version only.from tests import bootstrap
+
 WANTED_PYTHON = "3.11"
 DEBIAN_MODULES = Path("/usr/lib/python3/dist-packages")
 
@@ -97,7 +97,7 @@ def _make(rig: Rig, where: Path) -> None:
         shutil.rmtree(where, ignore_errors=True)
         found = find_python()
         assert found is not None, "key() has looked for it"
-        tool = uv()
+        tool = bootstrap.uv()
         run(tool, "venv", "--quiet", "--python", found[0], where)
         # Without --compile-bytecode every service compiles it all at its first start: 71 s not 21.
         run(
@@ -133,7 +133,7 @@ class Extra:
             found = find_python()
             assert found is not None, "preflight has looked for it"
             run(
-                uv(), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
+                bootstrap.uv(), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
                 "--python", found[0], "--target", where, "--requirement", self._lock_file,
             )  # fmt: skip
             _complete(where).touch()
@@ -166,12 +166,6 @@ def announce(rig: Rig) -> list[str]:
     if _complete(where).exists():
         return []
     return [f"Keystone, Glance and Cinder from PyPI, 1 minute, 0.5 GiB, into {where}"]
-
-
-def uv() -> Path:
-    from tests import bootstrap  # it needs Python 3.11, and the preflight imports this module with an older one
-
-    return bootstrap.uv()
 
 
 def _complete(where: Path) -> Path:

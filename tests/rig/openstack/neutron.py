@@ -4,8 +4,6 @@ It has the ML2 plugin and the default policies, but no agents and no routers. dr
 no packet flows. Until this part starts, a folder of empty lists answers on its port, because Nova needs an answer.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

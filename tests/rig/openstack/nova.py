@@ -5,8 +5,6 @@ created with `networks: none`. The end of nova-compute takes all devices away. O
 also gets later writes (drivers/rig_nfs.py). hypervisor.py adds a host with the real libvirt driver.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

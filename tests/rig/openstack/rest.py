@@ -1,7 +1,5 @@
 """A small client for OpenStack's REST services, with the standard library only."""
 
-from __future__ import annotations
-
 import json
 import threading
 import urllib.error

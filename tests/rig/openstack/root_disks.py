@@ -1,7 +1,5 @@
 """The root disks of the servers that drivers/rig_compute.py runs. A test writes them, and chooses how a snapshot ends."""
 
-from __future__ import annotations
-
 from enum import Enum
 from pathlib import Path
 

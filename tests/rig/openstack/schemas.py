@@ -1,7 +1,5 @@
 """Creates the databases of OpenStack's services, once per machine. Later rigs load a dump."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

@@ -3,8 +3,6 @@
 Each step skips what exists already, so an interrupted `up` can be repeated.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Starts the processes of a site, and waits until they are ready."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """One OpenStack site: its settings, its services, and its clients for tests."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

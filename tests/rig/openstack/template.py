@@ -1,7 +1,5 @@
 """Replaces the @NAMES@ in a template of a settings file."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reads and writes volumes directly in the storage back end, to compare them with restored ones."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json

@@ -5,8 +5,6 @@ packages are not installed, but unpacked into a Python environment in the cache,
 files at the same places as that of the other sites.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Tests which conditions follow from the validation of a BackupBank."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

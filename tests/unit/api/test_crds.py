@@ -1,7 +1,5 @@
 """Tests that the generated CRDs are up to date, and that every field has limits and a description."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests which RecoveryPoints are created and deleted, and their names."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import UTC, datetime

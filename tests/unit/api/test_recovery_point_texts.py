@@ -1,7 +1,5 @@
 """Tests that RecoveryPoints show texts from a bank safely."""
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads the reference of the custom resources as a user does, following its links, and compares it with the CRDs."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests how a spec becomes a request (BackupRequest, RestoreRequest), and the messages for invalid ones."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Any

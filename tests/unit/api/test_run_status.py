@@ -1,7 +1,5 @@
 """Tests that the operator's memory survives in the status of an object."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests each rule of a backup, then every combination of statuses and flags."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A backup knows its claim or server however it was ordered, and a restore gives the claim back."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank import lineage

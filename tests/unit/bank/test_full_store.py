@@ -1,7 +1,5 @@
 """Tests a store without free space: reads and deletes still work, backups wait."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

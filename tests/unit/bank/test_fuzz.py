@@ -1,7 +1,5 @@
 """Runs each fuzz target for a moment. `make nightly` runs them longer."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 

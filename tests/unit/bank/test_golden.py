@@ -3,8 +3,6 @@
 If one of these tests fails, correct the code. Never create the bank again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Restores our banks with tests/independent_reader, which shares no code with cinderbank."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Tests the keys (names) of all objects in a bank, and that invalid ids are refused."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A proxy answers every request with 404: no object counts as deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How many requests the work in an old bank takes, and how many of them wait for each other."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.bank import layout

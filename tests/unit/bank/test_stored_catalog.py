@@ -1,7 +1,5 @@
 """Tests that hostile or very many objects in a bank do not slow down its catalogue."""
 
-from __future__ import annotations
-
 import json
 import tracemalloc
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Part `backups` runs the real operator on stand-ins, which must answer whatever the operator asks."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

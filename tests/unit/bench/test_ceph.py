@@ -1,7 +1,5 @@
 """Tests the changes, the saved cases and the report of the part `ceph`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import MagicMock
 

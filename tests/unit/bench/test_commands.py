@@ -1,7 +1,5 @@
 """Tests the inputs, the figures and the tables of the benchmark's parts `commands` and `restored`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import MagicMock

@@ -1,7 +1,5 @@
 """Tests the measurement of CPU time and memory, with real processes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests the figures and the checks of the benchmark's parts `delta` and `text`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import MagicMock

@@ -1,7 +1,5 @@
 """Part `files` counts the bytes on the wire, and its page states the worst case."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

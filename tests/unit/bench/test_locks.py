@@ -1,7 +1,5 @@
 """Part `locks` counts what is on the wire, and its page says when the target is missed."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

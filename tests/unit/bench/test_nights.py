@@ -1,7 +1,5 @@
 """Tests how part `nights` records disks, and what it makes of its counts."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

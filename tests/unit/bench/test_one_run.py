@@ -1,7 +1,5 @@
 """Tests that no ratio of the benchmark combines two runs, whatever `--only` has kept."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Tests the options of `make bench`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.bench.options import PARTS, ROUNDS, Options, parse

@@ -1,7 +1,5 @@
 """Tests how the writes to an API server are counted from its metrics."""
 
-from __future__ import annotations
-
 from tests.bench.policies import writes_of
 
 METRICS = """\

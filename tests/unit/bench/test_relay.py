@@ -1,7 +1,5 @@
 """Tests the long line of part `far`."""
 
-from __future__ import annotations
-
 import random
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Tests the report of the benchmark."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import nullcontext

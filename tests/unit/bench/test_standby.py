@@ -1,7 +1,5 @@
 """Tests the figures and the checks of the benchmark's part `standby`."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from unittest.mock import MagicMock

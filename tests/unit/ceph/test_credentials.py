@@ -1,7 +1,5 @@
 """A ceph.conf and a keyring are read as people save them, and no error shows the key."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

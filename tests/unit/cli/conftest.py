@@ -1,7 +1,5 @@
 """Gives each test a folder, environment variables and a bank file for the command line."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

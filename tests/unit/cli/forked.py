@@ -1,7 +1,5 @@
 """Runs a command in a forked process, which has its own descriptors, signals and clock, and needs no time for imports."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

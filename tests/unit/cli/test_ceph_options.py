@@ -1,7 +1,5 @@
 """The CLI's options and output for the Ceph transport, as far as they need no Ceph."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """The command finds a cloud where `openstack` does, and never takes another one without a word."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests what `cinderbank files` does before libguestfs starts. tests/contract/files has the rest."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import uuid

@@ -1,7 +1,5 @@
 """Tests how the help and the command reference arrange the options."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

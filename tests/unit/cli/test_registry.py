@@ -1,7 +1,5 @@
 """All commands come from one table, and go through one parser."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """`cinderbank schedule -o yaml`, which needs no cluster. tests/e2e/test_commands.py creates and changes policies."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

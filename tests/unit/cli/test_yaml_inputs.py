@@ -1,7 +1,5 @@
 """Every YAML file has the same limits, and a refusal of credentials says what was found without showing a secret."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """What counts as a problem follows from the conditions, not from the page with the advice."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.client.advice import advice_for, find_problems

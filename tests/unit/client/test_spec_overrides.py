@@ -1,7 +1,5 @@
 """What people type: FIELD=VALUE."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.client.spec_overrides import with_fields

@@ -1,7 +1,5 @@
 """The times and durations that people type."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import suppress

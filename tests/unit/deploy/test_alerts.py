@@ -1,7 +1,5 @@
 """Tests that the alerts and the dashboard use metrics that exist, and that docs/alerts.md explains each alert."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

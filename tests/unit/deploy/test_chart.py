@@ -1,7 +1,5 @@
 """Tests that advice names values of the chart which exist."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """pyproject.toml names every library that is imported: one that only comes with another may leave with it."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

@@ -1,7 +1,5 @@
 """Tests the manifests in deploy/: minimal rights, hardened Pods, existing settings, no secrets."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Tests the workflows in .github/: what a release waits for, and what it holds."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import tomllib

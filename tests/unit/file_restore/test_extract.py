@@ -1,7 +1,5 @@
 """Tests that files of a backup stay inside their target, whatever their names and links are."""
 
-from __future__ import annotations
-
 import io
 import os
 import random
@@ -94,7 +92,7 @@ def test_no_names_and_links_reach_outside_or_change_what_exists(tmp_path):
             members.append(rng.choice([*kinds, link(name, rng.choice(targets), tarfile.LNKTYPE)]))
         try:
             write_tree(into / "top", members, lambda _: None)
-        except (DataCorrupt, OSError):
+        except DataCorrupt, OSError:
             assert os.listdir(into) == []
         else:
             written += 1

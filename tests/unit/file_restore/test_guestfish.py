@@ -1,7 +1,5 @@
 """Tests what is reported when guestfish or its virtual machine ends. tests/contract/files kills the real ones."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, closing
 

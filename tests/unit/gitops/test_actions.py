@@ -1,7 +1,5 @@
 """Tests the actions that Argo CD offers for our objects."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

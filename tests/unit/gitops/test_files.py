@@ -1,7 +1,5 @@
 """Tests the files in deploy/gitops, and the examples in the GitOps pages."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

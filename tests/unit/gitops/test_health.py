@@ -1,7 +1,5 @@
 """Tests the health that kstatus, Argo CD and Flux show for each kind in each situation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A running job gets renewed S3 keys from its runner. tests/contract/jobs does that with real Jobs."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

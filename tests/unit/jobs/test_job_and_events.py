@@ -1,7 +1,5 @@
 """Tests the job file and the events of a job."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 tests/contract/jobs repeats the tests that do not depend on processes with Kubernetes Jobs.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import queue

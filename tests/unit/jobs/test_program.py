@@ -1,7 +1,5 @@
 """Runs the real `cinderbank job` as a process, and tests its errors and its end."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Tests who gets a free job slot. Both runners use these rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.errors import Unavailable

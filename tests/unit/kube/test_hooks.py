@@ -1,7 +1,5 @@
 """Which containers a hook may use, and the real kube/hook.sh with real processes on this machine."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

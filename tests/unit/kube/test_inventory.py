@@ -1,7 +1,5 @@
 """Tests which events start a reconcile, and of which objects."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests what the statuses of a Job and its Pod mean. tests/contract/jobs runs real Jobs."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

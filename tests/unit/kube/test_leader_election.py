@@ -1,13 +1,11 @@
 """Tests that only one operator holds the Lease, also with wrong clocks and late requests."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -17,8 +15,6 @@ from cinderbank.kube.leader_election import LEASE_SECONDS, POLL_SECONDS, RENEW_S
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.kubeconfigs import session_with
 from tests.sweeps import sampled
-
-T = TypeVar("T")
 
 
 @pytest.mark.parametrize(
@@ -133,7 +129,7 @@ class Requests:
     def merge_patch(self, path: str, body: Mapping[str, Any]) -> Object:
         return self._send(lambda kube: kube.merge_patch(path, body))
 
-    def _send(self, request: Callable[[FakeKube], T]) -> T:
+    def _send[T](self, request: Callable[[FakeKube], T]) -> T:
         world = self._process.world
         self._wait()
         lost = world.chance.random() < world.faults

@@ -1,7 +1,5 @@
 """Tests that thousands of blocked objects of one team do not slow down the others."""
 
-from __future__ import annotations
-
 import base64
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """The whole operator, with its watches: a namespace that goes away, and objects whose ticks raise."""
 
-from __future__ import annotations
-
 import json
 import threading
 from contextlib import contextmanager

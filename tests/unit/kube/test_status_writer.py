@@ -1,7 +1,5 @@
 """Tests when the status of an object is written, and what happens on conflicts."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Mapping

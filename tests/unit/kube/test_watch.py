@@ -1,7 +1,5 @@
 """Tests the watches with the real kopf."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests the work queue, with random events and with real threads."""
 
-from __future__ import annotations
-
 import getpass
 import heapq
 import json

@@ -1,7 +1,5 @@
 """Which run a command takes. Two RunFolders lock against each other as two processes do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace

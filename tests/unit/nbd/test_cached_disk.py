@@ -1,7 +1,5 @@
 """Tests what a served backup fetches, and that it stays pinned."""
 
-from __future__ import annotations
-
 import random
 import socket
 import stat

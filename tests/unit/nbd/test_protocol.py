@@ -1,7 +1,5 @@
 """Tests the answers to what real clients do not send. tests/contract/images/test_nbd.py has the real ones."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -3,8 +3,6 @@
 It speaks real HTTP, so that log-in, discovery, time-outs, connection resets and retries of the SDK are tested, too.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import struct

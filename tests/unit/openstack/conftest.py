@@ -1,7 +1,5 @@
 """Connects the clients for Cinder and Glance to the fake cloud of cloud.py."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that no connection is made to a forbidden address, in whatever form it is given."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator

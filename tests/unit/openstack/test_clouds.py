@@ -1,7 +1,5 @@
 """Tests how clouds.yaml is read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, get_args
 

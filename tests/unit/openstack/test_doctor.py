@@ -1,7 +1,5 @@
 """What `doctor` finds out about a cloud by reading."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.client.diagnostics.doctor import examine_project

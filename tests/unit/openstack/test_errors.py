@@ -1,7 +1,5 @@
 """Tests which of our errors follows from each answer of OpenStack."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests the client for Glance."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests the client for Barbican."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable
 from typing import Any

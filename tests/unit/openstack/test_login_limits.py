@@ -1,7 +1,5 @@
 """Tests that few log-ins with an old password reach Keystone, because they could lock the account."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Tests the client for Nova."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

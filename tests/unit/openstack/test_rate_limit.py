@@ -1,7 +1,5 @@
 """Tests the limit on requests to a cloud, with many objects at once."""
 
-from __future__ import annotations
-
 import heapq
 import threading
 import time

@@ -1,7 +1,5 @@
 """Tests the request that creates a server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

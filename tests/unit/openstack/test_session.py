@@ -1,7 +1,5 @@
 """Tests connections to a cloud: log-in, endpoints, regions and certificates."""
 
-from __future__ import annotations
-
 import json
 import logging
 import threading

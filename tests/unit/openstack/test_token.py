@@ -1,7 +1,5 @@
 """Cinder gets a new token with each request after which it calls Glance."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta

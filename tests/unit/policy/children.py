@@ -1,7 +1,5 @@
 """Creates volumes and VolumeBackups for tests of policies."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId

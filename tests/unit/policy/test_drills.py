@@ -1,7 +1,5 @@
 """Tests which backup gets the next restore drill."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from itertools import pairwise

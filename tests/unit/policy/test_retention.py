@@ -1,7 +1,5 @@
 """Tests which backups retention keeps. The last good one is never deleted."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from zoneinfo import ZoneInfo
 

@@ -1,7 +1,5 @@
 """Tests whether the RPO is met, and for which volume it is missed most."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from cinderbank.policy.rpo import evaluate_rpo

@@ -1,7 +1,5 @@
 """Tests when a run of a policy begins, and which backups it still has to create."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

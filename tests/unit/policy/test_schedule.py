@@ -1,7 +1,5 @@
 """Tests schedules, also when daylight saving time begins or ends."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime, timedelta
 from itertools import islice, pairwise, takewhile

@@ -1,7 +1,5 @@
 """Runs policies for simulated years: no run is repeated, and none is missed silently."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.policy.retention import RetentionReason

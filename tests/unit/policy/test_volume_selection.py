@@ -1,7 +1,5 @@
 """Tests which volumes a policy selects, and the names of its backups."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

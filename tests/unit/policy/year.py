@@ -4,8 +4,6 @@ After every step it checks that no scheduled time ran twice, that each one ran o
 retention deleted only what it may delete.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

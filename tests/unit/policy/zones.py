@@ -1,7 +1,5 @@
 """Time zones with daylight saving time, and a simple and slow evaluation of schedules to compare with."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache

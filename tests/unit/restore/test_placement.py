@@ -1,7 +1,5 @@
 """Tests how volume type and availability zone of a restored volume are chosen."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

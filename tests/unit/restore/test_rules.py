@@ -1,7 +1,5 @@
 """Tests each rule of a restore, then every combination of statuses and flags."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from dataclasses import replace

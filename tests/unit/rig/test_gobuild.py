@@ -1,7 +1,5 @@
 """Tests when the rig builds its Go programs again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

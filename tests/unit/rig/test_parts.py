@@ -1,7 +1,5 @@
 """Tests which parts of the rig `up` starts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

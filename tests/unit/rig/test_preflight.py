@@ -1,9 +1,8 @@
 """Tests what `make demo` and `make test-real` say before they change the machine."""
 
-from __future__ import annotations
-
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 from tests.rig import preflight
 
 ROOT = Path(__file__).resolve().parents[3]
-PYTHON = "/usr/bin/python3"  # not the venv's: the preflight comes before there is one
+PYTHON = sys._base_executable  # not the venv's: the preflight comes before there is one
 
 
 def preflight_as(*become: str, purpose: str) -> subprocess.CompletedProcess[str]:

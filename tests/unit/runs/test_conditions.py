@@ -1,7 +1,5 @@
 """Tests the conditions of our objects with the rules of kstatus."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

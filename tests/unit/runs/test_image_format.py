@@ -1,7 +1,5 @@
 """Tests the choice of the image format (runs/image_format.py)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the advice that is added to Cinder's user messages."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

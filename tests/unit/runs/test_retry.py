@@ -1,7 +1,5 @@
 """Tests back-off, and how long intents and failures count."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Tests that the audit of a soak test finds lost or wrongly deleted objects."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections import Counter

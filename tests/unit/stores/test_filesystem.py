@@ -1,7 +1,5 @@
 """Tests the store in a directory: the contract of every store, and what only a file system can do to it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

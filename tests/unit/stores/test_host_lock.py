@@ -1,7 +1,5 @@
 """Tests that one host at a time writes to a directory. Each store has locks of its own, as a process has."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Tests the transfer of a backup: a wrong or changed image gets no manifest."""
 
-from __future__ import annotations
-
 import os
 import threading
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests how the extents of an image are cut into chunks and holes."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

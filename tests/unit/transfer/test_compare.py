@@ -1,7 +1,5 @@
 """Tests the comparison of an image with a backup."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

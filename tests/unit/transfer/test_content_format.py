@@ -1,7 +1,5 @@
 """Tests how the format of a volume's content is detected."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

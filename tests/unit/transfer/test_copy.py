@@ -1,7 +1,5 @@
 """Tests copies of backups in another bank, with other keys."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import replace

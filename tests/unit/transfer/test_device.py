@@ -1,7 +1,5 @@
 """Tests the data path for devices, with direct I/O on files."""
 
-from __future__ import annotations
-
 import base64
 import os
 import random

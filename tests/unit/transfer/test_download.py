@@ -1,7 +1,5 @@
 """Tests downloads from Glance that break or change: the result is the whole image or an error."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Tests that the key of an encrypted volume is stored only in the encrypted manifest."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

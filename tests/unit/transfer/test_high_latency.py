@@ -1,7 +1,5 @@
 """Tests that every kind of job has as many requests in flight as the search has found useful."""
 
-from __future__ import annotations
-
 import os
 import random
 import threading

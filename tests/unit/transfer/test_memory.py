@@ -1,7 +1,5 @@
 """Tests that the memory of a transfer does not depend on the size of the volume."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

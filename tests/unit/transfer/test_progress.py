@@ -1,7 +1,5 @@
 """The time that is left appears only once it means something."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Tests the size and the tables of qcow2 images."""
 
-from __future__ import annotations
-
 from random import Random
 
 import numpy as np

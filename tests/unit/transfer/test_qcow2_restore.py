@@ -1,7 +1,5 @@
 """Tests restores through a qcow2 image."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

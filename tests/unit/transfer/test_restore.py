@@ -1,7 +1,5 @@
 """Tests the transfer of a restore: the image has exactly the content of the backup."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.bank import layout

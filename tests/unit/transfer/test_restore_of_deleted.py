@@ -3,8 +3,6 @@
 The tests use the real code of the bank and of the transfer.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import pytest

@@ -1,7 +1,5 @@
 """A disk that is a little larger than its volume keeps every byte, whichever way it goes into the bank and back."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

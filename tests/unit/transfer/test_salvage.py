@@ -1,7 +1,5 @@
 """Tests the restore of a damaged backup: lost data becomes zeros and is listed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that a volume of 1 TiB with little data costs only as much as its data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

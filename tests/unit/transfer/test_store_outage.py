@@ -1,7 +1,5 @@
 """Tests a bank that answers every request with 503: a transfer gives up after a limited number."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Tests the VDI reader with valid and invalid images."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that a backup through VDI equals one through a raw image."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

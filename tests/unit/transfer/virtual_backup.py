@@ -7,8 +7,6 @@ parallel as is allowed. `incremental` has an earlier backup with all chunks. Wit
 Prints one JSON object.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -5,8 +5,6 @@
 Neither bank stores chunks, so that only the memory of the copy grows. Prints one JSON object.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -5,8 +5,6 @@
 This is the worst case: the bank is slow and encrypts, the data hardly compresses, and there are many cores.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -7,8 +7,6 @@ in all, there are many cores, the search starts at its maximum, and
 the bank answers only when no more requests come, and then all at once.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

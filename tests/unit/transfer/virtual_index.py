@@ -5,8 +5,6 @@
 Every chunk is a hole (`zero`) or has an entry of its own (`data`). Prints one JSON object.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import replace

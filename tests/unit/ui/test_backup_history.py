@@ -1,7 +1,5 @@
 """Tests that the nights of a volume say what the objects prove, and never more."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.lineage import CONSISTENT_TAG

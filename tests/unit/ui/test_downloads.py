@@ -1,7 +1,5 @@
 """Fetches downloads from the server of `cinderbank ui` over HTTP."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

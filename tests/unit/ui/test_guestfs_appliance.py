@@ -1,7 +1,5 @@
 """Tests when the virtual machine of the page starts and ends, and what the page says if it cannot start."""
 
-from __future__ import annotations
-
 import base64
 import queue
 import signal

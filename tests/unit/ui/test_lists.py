@@ -1,7 +1,5 @@
 """Tests what the page says about volumes and problems."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank import lineage

@@ -1,7 +1,5 @@
 """Tests what the page can change. The scenes of tests/ui/life.py need a process of their own, whose time is simulated."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that nothing on the page is green that depends on a stopped operator or a refused key."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

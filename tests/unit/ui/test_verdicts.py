@@ -1,7 +1,5 @@
 """Tests that the page shows the operator's verdict on a PVC, and never a better one."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.stage.namespace import Object

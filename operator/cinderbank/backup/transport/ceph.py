@@ -1,7 +1,5 @@
 """A backup from Ceph: the job reads the snapshot itself, so there is no temporary volume."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.backup.snapshot import ensure_snapshot

@@ -1,7 +1,5 @@
 """A backup from a device: the temporary volume is attached to the Job."""
 
-from __future__ import annotations
-
 from cinderbank.backup.encryption import require_device
 from cinderbank.backup.snapshot import ensure_clone
 from cinderbank.backup.steps import BackupObserved, EncryptedVolumes, StartTransfer

@@ -1,7 +1,5 @@
 """A backup through Glance: Cinder copies the temporary volume into an image, which the job downloads."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.backup.image_proof import (

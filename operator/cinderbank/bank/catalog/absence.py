@@ -11,8 +11,6 @@ So in a larger bank a volume that has the same PVC, or none, in its oldest and i
 no other in between. To be certain, every manifest of the bank would have to be read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import closing, suppress

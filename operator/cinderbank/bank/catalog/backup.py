@@ -3,8 +3,6 @@
 `Backup.of` reads it from a manifest, and kube/backup_records.py from a RecoveryPoint, a VolumeBackup or a dry run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

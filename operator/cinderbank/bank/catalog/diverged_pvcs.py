@@ -1,7 +1,5 @@
 """Finds the PVCs for which a restore by name must ask which site is meant. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cinderbank.bank.catalog.backup import Backup

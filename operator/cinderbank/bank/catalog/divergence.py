@@ -1,7 +1,5 @@
 """Describes diverged volumes or servers to the person who has to choose between them. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from itertools import takewhile

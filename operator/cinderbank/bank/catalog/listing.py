@@ -5,8 +5,6 @@ lists takes one page of each in memory. Only the newest N need memory for N entr
 An ID that was drawn while a clock was ahead is out of that order; `start_rank` puts it back.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
@@ -312,6 +310,6 @@ def _list_keys_to_count(store: ObjectStore, now: datetime | None) -> tuple[list[
 def _read_snapshot_time(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> datetime | None:
     try:
         manifest = state.open_manifest(store, key, keys, state.MAX_CATALOG_MANIFEST_BYTES)
-    except (DataCorrupt, Unsupported):
+    except DataCorrupt, Unsupported:
         return None
     return None if manifest is None else manifest.description.snapshot_at

@@ -16,8 +16,6 @@ difference only by what was backed up afterwards:
 A place is a site, and within it a namespace or project: a cluster that replaces a lost one may use its site name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

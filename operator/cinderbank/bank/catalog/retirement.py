@@ -1,7 +1,5 @@
 """Infers from backups alone which PVCs no longer existed at the end. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Every volume starts with its newest backup. `_decide` then moves some volumes ba
 a backup. Whether a run is complete is an input, which `run_members` has checked. docs/reference/runs.md is the manual.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

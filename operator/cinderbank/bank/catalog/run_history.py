@@ -1,8 +1,6 @@
 """Reads the recent backups of a volume from a bank, with the completeness of their runs. A bank has no index of runs, but
 a run's members begin at about the same time, so they are searched among the backups with the nearest IDs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 

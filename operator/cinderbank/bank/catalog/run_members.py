@@ -1,7 +1,5 @@
 """Checks whether the runs of a volume's recent backups are complete. Pure, apart from what its caller hands it."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence

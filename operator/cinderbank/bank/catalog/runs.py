@@ -9,8 +9,6 @@ policy made; a policy's automatic set is no group. A default policy that stands 
 continues that policy's group.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence

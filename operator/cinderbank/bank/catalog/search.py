@@ -15,8 +15,6 @@ it is a warning. But if the time ends in the first step, and what was read is ca
 goes on from there.
 """
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -25,7 +23,6 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from itertools import chain, islice
-from typing import TypeVar
 
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
@@ -52,9 +49,6 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.bank import UnreadableBackup
 from cinderbank.time_format import format_time
-
-A = TypeVar("A")
-B = TypeVar("B")
 
 MAX_KEYS = 40_000
 """The maximum number of backups that are read in all. Each takes some 1 kB of memory."""
@@ -612,7 +606,7 @@ class BackupSearch:
         return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
 
 
-def _map_reads(call: Callable[[A], B], items: Sequence[A]) -> list[B]:
+def _map_reads[A, B](call: Callable[[A], B], items: Sequence[A]) -> list[B]:
     return list(map(call, items)) if len(items) <= MAX_SERIAL_READS else map_parallel(call, items, READERS)
 
 

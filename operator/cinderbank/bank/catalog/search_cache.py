@@ -12,8 +12,6 @@ if the intents were listed within `MAX_POLL_GAP`. It can still miss the new back
 nor the PVC before, if its ID is not the latest and its session was shorter than that gap.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace

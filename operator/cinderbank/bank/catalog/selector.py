@@ -4,8 +4,6 @@
 that match, `bank.catalog.name_resolution` selects the current one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,8 +1,6 @@
 """Lists the backups of a site by volume, in 34 bytes for each. A LIST returns only 1000 commit records, so a long
 listing is split into ranges of IDs, which are listed in parallel."""
 
-from __future__ import annotations
-
 import math
 from array import array
 from bisect import bisect_left

@@ -5,8 +5,6 @@ there is a tombstone. A writer first pins its base and then checks it (`open_bas
 tombstone and then looks for pins: at least one of the two sees the other.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

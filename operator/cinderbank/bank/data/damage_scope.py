@@ -5,8 +5,6 @@ and then looks for manifests; a writer writes its manifest and then reads the re
 least one of the two sees the other, and such a backup is either named or never committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Compares two backups by their indexes, without reading their data."""
 
-from __future__ import annotations
-
 from itertools import chain, repeat
 
 from cinderbank.bank.data.reader import BackupReader

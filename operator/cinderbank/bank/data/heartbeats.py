@@ -1,7 +1,5 @@
 """Writes heartbeats in the background. Without them garbage collection ends a session or a pin after a day."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator

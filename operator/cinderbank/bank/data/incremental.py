@@ -6,8 +6,6 @@ key that we lack is stored again (`bank.metadata.chunk_presence`). So is one tha
 (`bank.data.read_back`).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

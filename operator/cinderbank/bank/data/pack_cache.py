@@ -1,7 +1,5 @@
 """Fetches the packs that the chunks of a backup need. Read in the order of the volume, each is fetched once."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence

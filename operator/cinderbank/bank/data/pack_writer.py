@@ -1,8 +1,6 @@
 """Writes what the chunks of one group share in a backup with patches: packs, and the hashes of their blocks. Index
 entries name both, so they are added only when the group is complete and both are stored."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Sequence

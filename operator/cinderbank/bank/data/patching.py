@@ -5,8 +5,6 @@ full, so the number of layers limits its requests, and the share of patches its 
 volume: old data is never downloaded. None of this is part of the format. See docs/adr/0034-patches.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace

@@ -4,8 +4,6 @@ A chunk that cannot be read is not reused, whatever the cause, so the backup sto
 read is raised. The reader reports the failures that prove damage (`bank.data.reporting_reader`).
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence

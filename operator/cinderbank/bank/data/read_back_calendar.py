@@ -5,12 +5,9 @@ became due since its base, however long ago that is. If they are too many, it re
 its manifest says since when the others are unread. See docs/adr/0071-read-back.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from typing import TypeAlias
 
 from cinderbank.bank.format.index import GROUP_CHUNKS
 from cinderbank.bank.lazy_numpy import np, npt
@@ -24,7 +21,7 @@ MAX_REORDERING = timedelta(days=1)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
-ChunkNumbers: TypeAlias = "npt.NDArray[np.int64]"
+type ChunkNumbers = npt.NDArray[np.int64]
 
 
 def most_reads(data_chunks: int) -> int:

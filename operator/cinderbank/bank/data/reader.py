@@ -1,7 +1,5 @@
 """Reads a backup and checks every byte; also checks that its chunks exist without reading them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress

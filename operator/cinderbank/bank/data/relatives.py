@@ -4,8 +4,6 @@ Chunks are reused only if their hashes are equal, so a wrong guess costs nothing
 no backup waits for a relative.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import suppress

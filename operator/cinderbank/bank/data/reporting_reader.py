@@ -5,14 +5,11 @@ bytes once, and the chunks of a deleted backup are missing by design. An outage,
 an archived object prove nothing.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.reader import BackupReader
@@ -30,7 +27,6 @@ from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 MAX_PROMPT_REPORTS = 8
 """A reader reports this often at once, and the rest when it ends: a salvage may meet many thousands of lost chunks."""
 MAX_CHANGED_ID_DIGITS = 8
@@ -104,7 +100,7 @@ def is_damage(error: BaseException) -> bool:
     return isinstance(error, DataCorrupt) and not is_withheld
 
 
-def read_metadata(read: Callable[[], T], recorder: Callable[[], DamageRecorder | None]) -> T:
+def read_metadata[T](read: Callable[[], T], recorder: Callable[[], DamageRecorder | None]) -> T:
     """Return what `read` reads of a backup's commit record, manifest or index. Repeat it after damage, and then record
     the damage. `recorder` returns None if the backup does not exist."""
     with suppress(DataCorrupt):

@@ -2,8 +2,6 @@
 stamp hashes what the source reports about a chunk, such as a storage system or the original of a copy, and changes
 whenever the chunk does. No restore needs it."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ costs time. The key of a journal object contains its lowest chunk number. So no 
 read in step with the source (chunks are stored out of order, but not by much).
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time
@@ -16,6 +14,7 @@ from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
 from datetime import datetime
 from functools import cached_property
+from itertools import batched
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
@@ -43,15 +42,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    MAX_DELETE_KEYS,
-    Body,
-    Buffer,
-    ObjectStore,
-    batched,
-    body_bytes,
-    map_parallel,
-)
+from cinderbank.bank.store.interface import MAX_DELETE_KEYS, Body, Buffer, ObjectStore, body_bytes, map_parallel
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
@@ -481,5 +472,5 @@ def delete_journal(store: ObjectStore, session: SessionRef) -> None:
     """Delete the journals of all attempts of a session, once its manifest exists. Idempotent. Garbage collection
     deletes what the store refuses to delete now."""
     keys = (layout.journal(*session, *place) for place in _list_objects(store, layout.journal_prefix(*session)))
-    for batch in batched(keys, MAX_DELETE_KEYS):
+    for batch in batched(keys, MAX_DELETE_KEYS, strict=False):
         store.delete_many(batch)

@@ -9,8 +9,6 @@ PMAC: each position has a permutation of its own, so to whoever does not know th
 Unlike GMAC or BLAKE3 it takes one call for many blocks.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Mapping, Sequence

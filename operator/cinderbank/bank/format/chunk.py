@@ -7,8 +7,6 @@ Decoding trusts no input: the length that the caller expects limits every alloca
 another content size is refused before it is decompressed.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from dataclasses import dataclass

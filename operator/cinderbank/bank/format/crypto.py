@@ -14,8 +14,6 @@ A deleted object key is never written again, because a late request could delete
 not be added again: the marker of its removal is written before its wrapped keys are deleted.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import os
@@ -23,6 +21,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from itertools import batched
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -30,14 +29,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    MAX_CONTROL_BYTES,
-    MAX_DELETE_KEYS,
-    Buffer,
-    ObjectStore,
-    batched,
-    delete_or_raise,
-)
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, MAX_DELETE_KEYS, Buffer, ObjectStore, delete_or_raise
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.text_files import ENCODING_PROBLEM, decode_text
 
@@ -168,7 +160,7 @@ def _key_in_text(content: bytes, where: str) -> bytes:
         if re.fullmatch(f"[0-9a-fA-F]{{{2 * KEY_BYTES}}}", text):
             return bytes.fromhex(text)
         return base64.b64decode(text, validate=True)
-    except (InvalidSpec, ValueError):
+    except InvalidSpec, ValueError:
         return b""
 
 
@@ -379,7 +371,7 @@ def undo_retired_wraps(store: ObjectStore, put: Iterable[str]) -> frozenset[str]
             mark_spent(store, pair[0])
             to_delete.append(key)
             kek_ids.add(pair[1])
-    for batch in batched(to_delete, MAX_DELETE_KEYS):
+    for batch in batched(to_delete, MAX_DELETE_KEYS, strict=False):
         delete_or_raise(store, batch)
     return frozenset(kek_ids)
 

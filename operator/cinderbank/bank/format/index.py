@@ -4,13 +4,11 @@ It is stored in parts, so that memory does not grow with the volume. docs/adr/ba
 content hash, which is computed from the index alone and so does not depend on the transport.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, MAX_CHUNK_BYTES, MIN_CHUNK_BYTES, EnvelopeKind
@@ -322,7 +320,7 @@ def allocation_column(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArr
     return entry_columns(part, entry_bytes)["allocation"].astype(np.uint64)
 
 
-Numbers: TypeAlias = "npt.NDArray[np.uint32]"
+type Numbers = npt.NDArray[np.uint32]
 
 
 def referenced_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Numbers, Numbers]:

@@ -1,7 +1,5 @@
 """Reads a stored part of an index, and compares it with the hash that the manifest states."""
 
-from __future__ import annotations
-
 from cinderbank.bank.format import chunk
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys
 from cinderbank.bank.format.index import ENTRY_BYTES, index_part_kind

@@ -4,8 +4,6 @@ Only an encrypted manifest may contain the key of an encrypted volume. Its encry
 own object key (bank.format.crypto), so the volume's key cannot be moved to another backup. See docs/adr/bank-format.md.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -5,12 +5,10 @@ chunk can be recovered without index and manifest. A pack ends with a hash, so i
 docs/adr/bank-format.md lists the fields. Decoding trusts no input.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, EnvelopeKind
@@ -20,7 +18,7 @@ from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId
 
-BlockMask: TypeAlias = "npt.NDArray[np.bool_]"
+type BlockMask = npt.NDArray[np.bool_]
 """One value for each block of a chunk."""
 
 _HEAD = struct.Struct("<I32sBBB")

@@ -6,8 +6,6 @@ tombstones contain nothing random and no time of their own, so that a retry can 
 attempt.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -17,14 +15,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from cinderbank.bank import layout
 from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 
-T = TypeVar("T")
 MAX_TEXT_CHARS = 4096
 MAX_MAP_ENTRIES = 1024
 MAX_INTEGER = (1 << 63) - 1
@@ -135,7 +132,7 @@ class Fields:
             raise self.bad(name, "missing")
         return self._fields[name]
 
-    def optional(self, name: str, read: Callable[[str], T]) -> T | None:
+    def optional[T](self, name: str, read: Callable[[str], T]) -> T | None:
         return None if self._fields.get(name) is None else read(name)
 
     def text(self, name: str, longest: int = MAX_TEXT_CHARS) -> str:

@@ -4,8 +4,6 @@ It reads the first version of each manifest and index, and lists the versions of
 compare versions of equal size. Memory: 12 bytes for each stored chunk of one volume, and a row for each backup.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from bisect import bisect_left

@@ -7,8 +7,6 @@ such a store the time of a locked version is only an upper bound. What a bank lo
 version is taken as soon as the object is known to have existed: by the time in its id, or in its commit record.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from bisect import bisect_left

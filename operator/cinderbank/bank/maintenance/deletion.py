@@ -9,8 +9,6 @@ Garbage collection deletes the rest: what is much work, what is pinned, and what
 accepts no tombstone: there the commit record is deleted first, which ends the backup as well.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -18,6 +16,7 @@ from functools import partial
 from itertools import islice
 
 from cinderbank.bank import layout
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance.freeing import BATCHES_PER_CALL, free_space
@@ -106,10 +105,17 @@ def _delete_in_full_store(store: ObjectStore, key: CommitKey, keys: Keyring | No
 
 
 def delete_all(
-    store: ObjectStore, backups: Sequence[CommitKey], keys: Keyring | None, on_deleted: Callable[[BackupId], None]
+    store: ObjectStore,
+    backups: Sequence[CommitKey],
+    keys: Keyring | None,
+    on_deleted: Callable[[BackupId], None],
+    already_read: Sequence[Manifest] = (),
 ) -> None:
     """Delete these backups of one site together. Each step is that of `delete`, and ends for all of them before the next
-    begins. Calls `on_deleted` as soon as one is no backup any more. Idempotent. Raises what `delete` raises."""
+    begins. Calls `on_deleted` as soon as one is no backup any more. Idempotent. Raises what `delete` raises.
+
+    `already_read` are manifests that the caller has just read and compared with their commit records.
+    """
     causes: dict[CommitKey, TombstoneCause] = {}
     refused: list[CommitKey] = []
     written = map_parallel(partial(_try_tombstone, store), backups, PARALLEL_MARKERS)
@@ -129,7 +135,7 @@ def delete_all(
             pass
         on_deleted(key.backup_id)
     if causes:
-        _complete_all(store, causes, keys)
+        _complete_all(store, causes, keys, already_read)
 
 
 def _try_tombstone(store: ObjectStore, key: CommitKey) -> TombstoneCause | None:
@@ -140,7 +146,12 @@ def _try_tombstone(store: ObjectStore, key: CommitKey) -> TombstoneCause | None:
         return None
 
 
-def _complete_all(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause], keys: Keyring | None) -> None:
+def _complete_all(
+    store: ObjectStore,
+    causes: Mapping[CommitKey, TombstoneCause],
+    keys: Keyring | None,
+    already_read: Sequence[Manifest] = (),
+) -> None:
     """Take all steps that follow the tombstones, which have these causes."""
     deleted = sorted(causes)
     _end_backups(store, deleted)
@@ -152,15 +163,20 @@ def _complete_all(store: ObjectStore, causes: Mapping[CommitKey, TombstoneCause]
             _free_all(store, deleted, keys, is_store_full=True)
             _record(store, causes)
         else:
-            _free_all(store, deleted, keys)
+            _free_all(store, deleted, keys, already_read)
     except _LEFT_TO_MAINTENANCE as error:
         log.info("%d backups are deleted; maintenance will free their space: %s", len(deleted), error)
 
 
 def _free_all(
-    store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None, *, is_store_full: bool = False
+    store: ObjectStore,
+    deleted: Sequence[CommitKey],
+    keys: Keyring | None,
+    already_read: Sequence[Manifest] = (),
+    *,
+    is_store_full: bool = False,
 ) -> None:
-    while not free_space(store, deleted, keys, is_store_full=is_store_full):
+    while not free_space(store, deleted, keys, already_read, is_store_full=is_store_full):
         pass
 
 

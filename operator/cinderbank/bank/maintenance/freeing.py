@@ -4,8 +4,6 @@ A deletion may run in the operator's own process, so the limits below bound what
 backups that are deleted together. Garbage collection frees whatever is left.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -13,6 +11,7 @@ from dataclasses import dataclass
 from itertools import accumulate, compress, islice
 
 from cinderbank.bank import layout
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance.references import ChunkReferences, ReferenceScanner
 from cinderbank.bank.maintenance.site_comparison import compare_with_site
@@ -38,7 +37,12 @@ PARALLEL_SWEEPS = 6
 
 
 def free_space(
-    store: ObjectStore, deleted: Sequence[CommitKey], keys: Keyring | None, *, is_store_full: bool = False
+    store: ObjectStore,
+    deleted: Sequence[CommitKey],
+    keys: Keyring | None,
+    already_read: Sequence[Manifest] = (),
+    *,
+    is_store_full: bool = False,
 ) -> bool:
     """Delete the unneeded chunks of these deleted backups of one site, and then their metadata. Return False if another
     call can delete more. What the store refuses to delete (Object Lock) is left to garbage collection."""
@@ -46,6 +50,7 @@ def free_space(
         # The deletion record may omit a new backup that reuses chunks of these (S1).
         return True
     known = inventory.list_for_deletion(store, deleted)
+    known.committed_manifests = {manifest.key: manifest for manifest in already_read}
     without_tombstone = {key for key in deleted if key.session not in known.tombs}
     known.tombs |= dict.fromkeys((key.session for key in without_tombstone), None)
     by_family: dict[Volume, list[CommitKey]] = {}

@@ -5,8 +5,6 @@ because another one is missing, so collectors need no lock, and may be killed or
 (docs/adr/0015, docs/concurrency.md, tests/model). Each step ends before the next; within one, work runs in parallel.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -477,7 +475,7 @@ class GarbageCollector:
             elif updated != record and redundancy.exists(self._store, name):  # else a newer one has replaced it
                 try:
                     redundancy.put(self._store, name, updated.dump())
-                except (StoreFull, Forbidden):
+                except StoreFull, Forbidden:
                     return  # a longer record is harmless; a site's credentials may be limited to its own objects
 
     def _stale_probes(self) -> Iterator[str]:

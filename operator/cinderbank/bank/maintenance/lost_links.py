@@ -1,7 +1,5 @@
 """Finds the links that manifests need: a backup that reuses chunks of another volume must be in its family."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping, Set
 from contextlib import suppress

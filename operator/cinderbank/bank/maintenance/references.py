@@ -8,8 +8,6 @@ backup that uses it; packs and block hashes count as chunks. So all backups of a
 *window* of numbers at a time. Memory holds one window: a bit for each number and attempt (128 KiB for 4 TiB of volume).
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterable, Set
@@ -301,6 +299,8 @@ class ReferenceScanner:
 
     def _read_manifest(self, key: CommitKey) -> LiveBackup | str | None:
         """Read a session's manifest. Return an error message if it is unreadable, and None if there is none."""
+        if (manifest := self._inventory.committed_manifests.get(key)) is not None:
+            return LiveBackup.of(manifest, is_committed=True)
         digest = None
         with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid commit record
             commit = state.read_commit(self._store, *key)

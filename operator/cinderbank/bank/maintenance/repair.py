@@ -5,8 +5,6 @@ complete. It deletes no backup or chunk. Idempotent, and safe during backups, re
 collection.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator, Mapping, Set

@@ -7,12 +7,11 @@ site were asked. This takes no notice of links or deletion records. docs/adr/008
 An unreadable manifest is skipped here. While its links exist, it keeps the chunks of its own family.
 """
 
-from __future__ import annotations
-
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from cinderbank.bank.format.crypto import OTHER_BANK_REASON
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance.references import ChunkReferences, LiveBackup
 from cinderbank.bank.metadata import inventory, state
@@ -48,7 +47,7 @@ def compare_with_site(
             scans_by_deleted.setdefault(backup_id, []).append(number)
     if not scans_by_deleted:
         return
-    if not _SiteReader(store, keys, site, backups).read_all(known, deleted):
+    if not _SiteReader(store, keys, site, backups, known.committed_manifests).read_all(known, deleted):
         for needs in scans:
             if needs.over:
                 needs.over = set()
@@ -69,6 +68,7 @@ class _SiteReader:
     _keys: Keyring | None
     _site: str
     _backups: dict[CommitKey, LiveBackup]
+    _already_read: Mapping[CommitKey, Manifest]
 
     def read_all(self, known: BankInventory, deleted: Set[BackupId]) -> bool:
         """Read manifests until these name every chunk of `deleted` that any backup needs, or will ever reuse. Return
@@ -96,6 +96,8 @@ class _SiteReader:
                 self._backups[backup.key] = backup
 
     def _read_manifest(self, key: CommitKey) -> LiveBackup | None:
+        if key in self._already_read:
+            return LiveBackup.of(self._already_read[key])
         try:
             read = state.read_manifest(self._store, *key, self._keys)
         except DataCorrupt:

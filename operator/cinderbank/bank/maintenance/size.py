@@ -1,7 +1,5 @@
 """Measures the size of a bank."""
 
-from __future__ import annotations
-
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import ObjectStore, map_parallel
 

@@ -6,8 +6,6 @@ until its tombstone is *settled*. By then, each backup that is based on it is li
 which stays until the manifest is settled too. docs/adr/0057 has the proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime

@@ -4,8 +4,6 @@ They first complete a plan, which gives the dry run and the share of deleted chu
 to `MAX_PLANNED_CHUNKS`; the next run deletes the others.
 """
 
-from __future__ import annotations
-
 import threading
 from array import array
 from collections import Counter
@@ -13,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
 from functools import partial
-from itertools import compress, groupby
+from itertools import batched, compress, groupby
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
@@ -24,7 +22,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_DELETE_KEYS, ObjectStore, batched, map_parallel
+from cinderbank.bank.store.interface import MAX_DELETE_KEYS, ObjectStore, map_parallel
 from cinderbank.errors import DataCorrupt, Forbidden, StoreFull
 from cinderbank.facts import BackupId
 
@@ -141,7 +139,7 @@ class SweepPlanner:
         listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
         for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
             rows = ((number, row.size_bytes) for _, number, row in of_attempt)
-            for page in batched(rows, MAX_DELETE_KEYS):
+            for page in batched(rows, MAX_DELETE_KEYS, strict=False):
                 with self._lock:
                     self._plan_page(key, needs, attempt, live, page)
                     if self.is_full and not self.counts_all:
@@ -153,7 +151,7 @@ class SweepPlanner:
         return self.plan.chunks_to_delete >= self._most_chunks
 
     def _plan_page(
-        self, key: CommitKey, needs: ChunkReferences, attempt: int, live: LiveChunks, page: list[tuple[int, int]]
+        self, key: CommitKey, needs: ChunkReferences, attempt: int, live: LiveChunks, page: Sequence[tuple[int, int]]
     ) -> None:
         """Add the chunks of `page` (number and size) that are not live to the plan. The caller holds the lock."""
         numbers = np.array([number for number, _ in page], np.uint32)
@@ -216,7 +214,7 @@ class Sweeper:
 
     def delete(self, keys: Iterable[str]) -> bool:
         """Delete objects. Returns False when the store refused to delete one of them."""
-        refused = [self._delete_batch(batch) for batch in batched(keys, MAX_DELETE_KEYS)]
+        refused = [self._delete_batch(batch) for batch in batched(keys, MAX_DELETE_KEYS, strict=False)]
         return not any(refused)
 
     def delete_planned(self, planned: Iterable[SessionGarbage]) -> set[SessionRef]:
@@ -229,7 +227,7 @@ class Sweeper:
 
         return set[SessionRef]().union(*map_parallel(delete_batch, _batches_of(planned), PARALLEL_DELETES))
 
-    def _delete_batch(self, batch: list[str]) -> list[str]:
+    def _delete_batch(self, batch: Sequence[str]) -> list[str]:
         """Return the keys that the store refused."""
         failures = self.store.delete_many(batch)
         with self._lock:
@@ -280,7 +278,7 @@ def _batches_of(planned: Iterable[SessionGarbage]) -> Iterator[dict[str, Session
     """Yield the keys for each request, with their sessions. A store may refuse a whole request for one key of another
     site, so no request has keys of two sites."""
     for _, of_site in groupby(planned, key=lambda each: each.key.site):
-        yield from map(dict, batched(_with_sessions(of_site), MAX_DELETE_KEYS))
+        yield from map(dict, batched(_with_sessions(of_site), MAX_DELETE_KEYS, strict=False))
 
 
 def _with_sessions(planned: Iterable[SessionGarbage]) -> Iterator[tuple[str, SessionRef]]:

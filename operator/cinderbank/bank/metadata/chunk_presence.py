@@ -5,8 +5,6 @@ nothing: MinIO and Ceph let administrators choose the names, and an archived obj
 check the data key, one header of each attempt is read: an attempt encrypts with one key.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The ids under which another bank holds the copies of a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import sha256
 

@@ -7,8 +7,6 @@ A drill's report names no chunks: the bank may have every byte, and the cloud ma
 check removes it, and it counts at other sites only if its site also wrote the backup (docs/adr/bank-format.md).
 """
 
-from __future__ import annotations
-
 import logging
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Container, Iterable, Iterator

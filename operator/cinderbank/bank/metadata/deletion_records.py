@@ -8,8 +8,6 @@ Each listing must end before the next starts, because a concurrent writer delete
 manifest. The families of one site share the listings of tombstones and intents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ volume. A link has an end at each of its two volumes, counts only if both can be
 The loss of a link loses no backup (`bank.maintenance.site_comparison`). docs/adr/0085 has the proof.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each listing must end before the next starts, in the order of docs/adr/bank-form
 concurrent writer deletes its intent only after writing its manifest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -14,6 +12,7 @@ from functools import partial
 from itertools import compress
 
 from cinderbank.bank import layout
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import BaseRef, DeletionRecord, SessionIntent, Tombstone
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
@@ -58,6 +57,9 @@ class BankInventory:
     """For each linked volume, the one that stands for its family."""
     volume_ids: dict[SessionRef, VolumeId] = field(default_factory=dict)
     """The volume of each session of which a listed object names it."""
+    committed_manifests: dict[CommitKey, Manifest] = field(default_factory=dict)
+    """Manifests that need not be read again: the chunks of a committed backup never change. They do not say which
+    backups exist; only the listings do."""
 
     def family(self, site: str, volume_id: VolumeId) -> Volume:
         return self.families.get((site, volume_id), (site, volume_id))

@@ -6,8 +6,6 @@ replayed: a new KEK never encrypts with old data keys, and the BackupBank's stat
 key and the removed KEKs. Operators without that record rely on the markers in the bucket, which can be deleted.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

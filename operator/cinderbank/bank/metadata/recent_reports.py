@@ -5,8 +5,6 @@ delete the last good backup. The list is only a hint. If it is lost, or two writ
 report counts once it is listed.
 """
 
-from __future__ import annotations
-
 import logging
 
 from cinderbank.bank import layout

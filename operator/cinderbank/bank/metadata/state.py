@@ -1,15 +1,13 @@
 """Reads whether a session is a backup: one that has a commit record and no tombstone (`exists`). When the first copy of
 an object is lost or damaged, the second one is read (`bank.store.redundancy`)."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from itertools import chain
+from itertools import batched, chain
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
@@ -26,7 +24,6 @@ from cinderbank.bank.store.interface import (
     DataWithheld,
     ListingRow,
     ObjectStore,
-    batched,
     delete_or_raise,
     is_empty,
     map_parallel,
@@ -136,7 +133,7 @@ def end_intents(store: ObjectStore, keys: Sequence[CommitKey]) -> None:
         map_parallel(partial(end_intent, store), keys)
         return
     names = chain.from_iterable((layout.intent(*key.session), layout.heartbeat(*key.session)) for key in keys)
-    for batch in batched(names, MAX_DELETE_KEYS):
+    for batch in batched(names, MAX_DELETE_KEYS, strict=False):
         delete_or_raise(store, batch)
 
 

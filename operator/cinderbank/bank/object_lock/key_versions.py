@@ -4,8 +4,6 @@ A lock keeps whatever it is set on. The good version may be gone by then, or hav
 cannot tell an attack from a removed key or a rebuilt bank.json. So the versions are read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ All locks of a volume's backups within one generation end at the same time, so a
 generation, not per backup. Volumes begin their generations at different times. See docs/adr/0038-locks.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import uuid
@@ -18,7 +16,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import chain, takewhile
+from itertools import batched, chain, takewhile
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import WrappedKey, undo_retired_wraps
@@ -30,15 +28,7 @@ from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
 from cinderbank.bank.object_lock.key_versions import NewestAndFirst, RequiredKeys, data_key_of
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import (
-    Body,
-    ListingRow,
-    ObjectStore,
-    batched,
-    delete_on_exit,
-    join_body,
-    run_parallel,
-)
+from cinderbank.bank.store.interface import Body, ListingRow, ObjectStore, delete_on_exit, join_body, run_parallel
 from cinderbank.bank.store.versions import (
     HISTORY_ADVICE,
     MAX_S3_CLOCK_SKEW,
@@ -201,7 +191,7 @@ def named_objects(
 
 
 def object_batches(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
-    for batch in batched(entries, BATCH_ENTRIES):
+    for batch in batched(entries, BATCH_ENTRIES, strict=False):
         yield named_objects(batch, sessions)
 
 

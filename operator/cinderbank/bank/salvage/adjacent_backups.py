@@ -1,7 +1,5 @@
 """Opens the backups before and after a damaged one: they share most of its chunks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

@@ -12,8 +12,6 @@ this backup, and reported as not proven. A plain full chunk of the session itsel
 has its hash. If there is a manifest and its content hash matches in the end, everything is proven.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

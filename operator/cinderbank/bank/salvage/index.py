@@ -1,7 +1,5 @@
 """Reads what is left of the index of a backup whose manifest is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -90,7 +88,7 @@ class IndexSalvage:
                         holds = index.index_part_kind(width)
                         plain = envelope.decode(body, MAX_PART_BYTES, name, may_be_less=True, holds=holds)
                         return _parse_entries(plain, width, geometry, number, name)
-                except (DataCorrupt, Unsupported):
+                except DataCorrupt, Unsupported:
                     continue
         return []
 

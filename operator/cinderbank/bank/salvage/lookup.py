@@ -1,8 +1,6 @@
 """Finds a session by its ID and any object that remains of it, to salvage or delete it. That costs some LISTs for each
 volume of the site and a GET for each deletion record, so the operator does not use it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The header of each shows whether it is a full chunk, a pack or block hashes. The
 in the volume. A patch states its position, the objects below it, and the hash of the result.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from contextlib import suppress

@@ -7,8 +7,6 @@
     memory      `bank.store.resources`
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import exp, inf
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Each page of such a listing may show each key as it was at any time in the last 
 object, show a deleted one, or give an object the time of an earlier write. Reads of single objects must be current.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum

@@ -12,8 +12,6 @@ rely on it.
 The age of an object is measured by the clock of the store, so that a site's wrong clock ends no session too early.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
@@ -24,14 +22,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain, islice
-from typing import Protocol, TypeVar, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from cinderbank.bank import layout
 from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unavailable
 
-T = TypeVar("T")
-Item = TypeVar("Item")
 Buffer = bytes | bytearray | memoryview
 Body = Buffer | tuple[Buffer, ...]
 """The content of one object: its bytes, or pieces that follow one another."""
@@ -173,13 +169,6 @@ def is_empty(store: ObjectStore, *prefixes: str) -> bool:
     return all(next(iter(store.list_keys(prefix)), None) is None for prefix in prefixes)
 
 
-def batched(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Yield lists of at most `size` items. Python 3.11 has no `itertools.batched`."""
-    rest = iter(items)
-    while batch := list(islice(rest, size)):
-        yield batch
-
-
 def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
     """Delete up to 1000 keys. Raises Forbidden when the store refused one of them (an object lock, a policy)."""
     failures = store.delete_many(keys) if keys else []
@@ -212,7 +201,7 @@ EXECUTOR_FACTORY: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", 
 """Creates the executor for parallel requests. A simulation sets its own, to order or to count the calls."""
 
 
-def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
+def run_parallel[T](calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
     """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
     are taken, so memory holds `at_once` results. Close the generator to cancel the calls that have not started."""
     pool, running = EXECUTOR_FACTORY.get()(at_once), deque[Future[T]]()
@@ -227,7 +216,7 @@ def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generato
         pool.shutdown(cancel_futures=True)
 
 
-def map_parallel(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
+def map_parallel[Item, T](call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
     """Return the result of `call` for each item, in their order. The calls run in parallel, so their order must not
     matter. Raises the error of the first item that has one. No call is running any more when it returns or raises."""
     rest = iter(items)

@@ -1,7 +1,5 @@
 """Limits the requests to one store, as `bank.store.concurrency` decides."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

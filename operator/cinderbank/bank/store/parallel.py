@@ -1,22 +1,15 @@
 """Keeps as many requests and chunks in flight as `bank.store.pool_size` allows."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from typing import ParamSpec, TypeVar
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, ObjectStore
 from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.store.pool_size import ChunkStart, PoolSize
-
-P = ParamSpec("P")
-T = TypeVar("T")
-Item = TypeVar("Item")
 
 MAX_PENDING_RESULTS = 1024
 """Limits the results that wait to be yielded in order. It includes holes, which occupy no slot in a pool."""
@@ -28,7 +21,7 @@ def limiters_of(*stores: ObjectStore) -> list[RequestLimiter]:
 
 
 @contextmanager
-def run_in_background(call: Callable[[], T]) -> Iterator[Future[T]]:
+def run_in_background[T](call: Callable[[], T]) -> Iterator[Future[T]]:
     """Run `call` in a thread, yield its future, and wait for it on exit. An error of the block takes precedence."""
     with EXECUTOR_FACTORY.get()(1) as pool:
         yield pool.submit(call)
@@ -69,7 +62,7 @@ class ChunkPool(Executor):
         """Return a pool of fixed size, with one running and one queued chunk for each of `workers` threads."""
         return cls((), 1, 2 * workers, 2 * workers, workers)
 
-    def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Wait for a free slot and start the call. The slot is released when it ends, so its result must be small."""
         with self._changed:
             self._changed.wait_for(self._has_free_slot)
@@ -79,7 +72,7 @@ class ChunkPool(Executor):
         future.add_done_callback(on_done)
         return future
 
-    def _on_done(self, start: ChunkStart, future: Future[T]) -> None:
+    def _on_done[T](self, start: ChunkStart, future: Future[T]) -> None:
         if future.cancelled() or future.exception() is not None:
             self.has_failed = True
         self._release_slot(start)
@@ -90,9 +83,9 @@ class ChunkPool(Executor):
             self._size.end(start)
             self._changed.notify()
 
-    def ahead(
+    def ahead[Item, T](
         self, reads: Iterable[tuple[Item, Callable[[], T] | None]]
-    ) -> Generator[tuple[Item, Future[T] | None], None, None]:
+    ) -> Generator[tuple[Item, Future[T] | None]]:
         """Read ahead: yield each item with the finished future of its call, in order, while the next calls run. A
         result occupies its slot until the caller requests the next one."""
         pending: deque[tuple[Item, Future[T] | None]] = deque()
@@ -120,7 +113,7 @@ class ChunkPool(Executor):
             else:
                 pending.append((read[0], read[1] and self._start(read[1])))
 
-    def _start(self, call: Callable[[], T]) -> Future[T]:
+    def _start[T](self, call: Callable[[], T]) -> Future[T]:
         self._used_slots += 1
         self._starts.append(self._size.begin())
         future = self._pool.submit(call)

@@ -4,8 +4,6 @@ Each chunk in flight has one connection, until no further chunk may start. A lar
 several ranges, which needs more connections but neither more memory nor more bytes in flight.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from math import ceil

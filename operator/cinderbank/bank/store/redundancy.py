@@ -1,20 +1,17 @@
 """Keeps a second copy of small objects (listed in docs/adr/bank-format.md), so that losing one costs no backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
+from itertools import batched
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import MAX_DELETE_KEYS, ListingRow, ObjectStore, batched
+from cinderbank.bank.store.interface import MAX_DELETE_KEYS, ListingRow, ObjectStore
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsupported
 
-T = TypeVar("T")
 DAMAGE_ERRORS = (DataCorrupt, Unsupported, InvalidSpec)
 """The errors that damage can cause: a flipped bit in an envelope's header can name another version or a missing key."""
 
 
-def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], T]) -> T | None:
+def read[T](store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], T]) -> T | None:
     """Return the parsed object at `key`, or None if neither copy exists. Read the second copy only if the first is lost
     or raises one of `DAMAGE_ERRORS`. Raises the first such error if no copy can be read."""
     damage: CinderbankError | None = None
@@ -89,7 +86,7 @@ def list_names(store: ObjectStore, prefix: str) -> set[str]:
 def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
     """Delete both copies of these objects, 500 objects in a request. Return the keys that the store refused."""
     refused: set[str] = set()
-    for batch in batched(both_keys(*keys), MAX_DELETE_KEYS):
+    for batch in batched(both_keys(*keys), MAX_DELETE_KEYS, strict=False):
         refused.update(layout.first_copy(failure.key) for failure in store.delete_many(batch))
     return sorted(refused)
 

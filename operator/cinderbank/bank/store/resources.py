@@ -1,7 +1,5 @@
 """The memory and the cores that the transfers of this process may use."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Iterator
@@ -99,6 +97,6 @@ def _quota_cores(cgroup: Path) -> float:
             quota = (cgroup / "cpu/cpu.cfs_quota_us").read_text()
             period = (cgroup / "cpu/cpu.cfs_period_us").read_text()
         cores = int(quota) / int(period)
-    except (OSError, ValueError):  # without a limit, v2 has "max"
+    except OSError, ValueError:  # without a limit, v2 has "max"
         return inf
     return cores if cores > 0 else inf  # and v1 has -1

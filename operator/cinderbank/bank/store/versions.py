@@ -1,7 +1,5 @@
 """The interface to a store that keeps and locks versions of objects, for Object Lock and point-in-time views."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

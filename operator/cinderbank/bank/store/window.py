@@ -15,8 +15,6 @@ the store, the network, the disk or the CPU is the limit (docs/adr/0066-transfer
 To tune it, change a constant below and compare the output of `python -m tests.bench.wide_simulation`.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from math import ceil
 from typing import NamedTuple

@@ -9,8 +9,6 @@ Damage means that the store lost or changed data. When the store cannot be reach
 objects that can be repaired (`bank.maintenance.repair`) are reported as defects, with the command that repairs them.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -21,7 +19,7 @@ from datetime import timedelta
 from enum import StrEnum
 from functools import partial
 from hashlib import blake2b
-from itertools import chain, groupby
+from itertools import batched, chain, groupby
 from math import ceil
 from queue import SimpleQueue
 from typing import NamedTuple
@@ -40,7 +38,7 @@ from cinderbank.bank.metadata.chunk_presence import ChunkListing, SessionStart, 
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.metadata.families import read_all_families
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, batched, map_parallel, run_parallel
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, map_parallel, run_parallel
 from cinderbank.bank.store.parallel import ChunkPool, run_in_background
 from cinderbank.bank.store.resources import max_pool_chunks
 from cinderbank.bank.verify.lock_check import LockCheck
@@ -551,7 +549,7 @@ class Checker:
 
         oldest = min(keys, key=lambda key: key.backup_id)
         ends = [key for key in keys if key in newest or key == oldest]
-        for batch in batched(ends, MAX_BACKUPS_AT_ONCE):
+        for batch in batched(ends, MAX_BACKUPS_AT_ONCE, strict=False):
             for readers in self._open_comparable(batch):
                 if any(each.geometry.block_bytes for each in readers):
                     with self._new_pool(readers[-1]) as pool:

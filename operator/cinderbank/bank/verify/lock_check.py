@@ -1,8 +1,6 @@
 """Checks that the objects of a backup have the lock that its commit record declares. A listing does not show locks, so
 each object costs a request. Levels below `full` therefore take a sample of the chunks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import datetime

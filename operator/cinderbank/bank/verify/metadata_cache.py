@@ -4,8 +4,6 @@ Commit records, manifests and index parts never change. Their absence is not cac
 show whether a backup was deleted since.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Sequence
 from weakref import WeakValueDictionary

@@ -6,8 +6,6 @@ once, and records what they decode to. The check then skips each read whose resu
 so the check finds and attributes all damage itself, and a state that was not foreseen only costs a download.
 """
 
-from __future__ import annotations
-
 import os
 from array import array
 from bisect import bisect_left

@@ -8,8 +8,6 @@ cluster follows its predecessor under the same name, as intended. A second opera
 than our own last one, by the store's clock.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Iterator, Mapping

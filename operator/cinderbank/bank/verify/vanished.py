@@ -4,8 +4,6 @@ Such a bank is consistent in itself, so only two things can show the loss: a rec
 and the fact that there is nothing to check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial

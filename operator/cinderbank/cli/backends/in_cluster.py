@@ -1,7 +1,5 @@
 """The cluster backend: creates VolumeBackups and VolumeRestores for the operator, and follows their progress."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -172,7 +170,7 @@ class OperatorBackend:
         try:
             runs = [raw if "name" in raw["metadata"] else self.cluster.create(raw) for raw in restores]
             return watch(self.cluster, runs, self._arguments, lambda raw: has_succeeded(raw) or is_stalled(raw))
-        except (KeyboardInterrupt, CinderbankError):
+        except KeyboardInterrupt, CinderbankError:
             say("The restores that have begun continue in the cluster. Repeat this command for the rest.")
             raise
 

@@ -1,7 +1,5 @@
 """The interface through which `backup`, `restore`, `wait` and `cancel` use the operator or this process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

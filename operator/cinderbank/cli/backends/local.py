@@ -4,8 +4,6 @@ A command with the same request as an unfinished run resumes that run. If the ru
 backup follows it. docs/bank-cli.md describes the signals.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

@@ -1,7 +1,5 @@
 """The typed options that the backends read."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Waits until the Pods that a rollback has deleted are ready again, and reports the result."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

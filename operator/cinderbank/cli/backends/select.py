@@ -1,13 +1,10 @@
 """Chooses between the cluster backend and the local one, and defines the options for that choice and for waiting."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import fields, replace
 from pathlib import Path
-from typing import TypeVar
 
 from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.cli import kube_context
@@ -24,9 +21,6 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.run_specs import RunRequest
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
-
-R = TypeVar("R", bound=RunRequest)
-B = TypeVar("B", bound=BackendOptions)
 
 
 def _parse_seconds(given: str) -> float:
@@ -66,13 +60,13 @@ LOCAL = (
 RUN_OPTIONS = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
-def request_of(kind: type[R], arguments: CommandOptions) -> R:
+def request_of[R: RunRequest](kind: type[R], arguments: CommandOptions) -> R:
     """Return a request with the options of the same names. Its other fields keep their defaults."""
     shared = {each.name for each in fields(kind)} & {each.name for each in fields(arguments)}
     return kind(**{name: getattr(arguments, name) for name in shared})
 
 
-def choose_backend(arguments: B) -> B:
+def choose_backend[B: BackendOptions](arguments: B) -> B:
     """Return the options with `is_local` decided. Raises InvalidSpec for an option that a cluster cannot serve."""
     if _means_directory(arguments):
         arguments = replace(arguments, bank=f"./{arguments.bank}")  # suggested commands need the explicit path

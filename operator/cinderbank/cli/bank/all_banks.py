@@ -1,10 +1,8 @@
 """Runs a subcommand of `cinderbank bank` in the bank of each namespace, for --all-namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import TypeVar, cast
+from typing import cast
 
 from cinderbank.cli.bank_config.location import BankOptions
 from cinderbank.cli.bank_config.namespace_banks import NamespaceBanks, find_namespace_banks
@@ -14,8 +12,6 @@ from cinderbank.cli.output.sanitize import filter_output
 from cinderbank.cli.suggestions import complete_commands
 from cinderbank.client.catalog.from_bank import NoSuchVolume
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
-
-Options = TypeVar("Options", bound=BankOptions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +45,7 @@ class AllResults:
         return rows
 
 
-def run_in_all_banks(
+def run_in_all_banks[Options: BankOptions](
     arguments: Options, work: Callable[[Options], Result], combine: Callable[[AllResults], Result] | None
 ) -> Result:
     """Do `work` in one bank after another, also if some fail. `combine` then prints and returns what holds for all.
@@ -71,7 +67,7 @@ def run_in_all_banks(
     return Result({**document, **combined.document}, _most_urgent(codes))
 
 
-def _run_in_bank(
+def _run_in_bank[Options: BankOptions](
     arguments: Options, work: Callable[[Options], Result], banks: NamespaceBanks, namespace: str
 ) -> NamespaceResult | None:
     """Return None for a folder that is no bank. Each message begins with the namespace, and its commands name it."""

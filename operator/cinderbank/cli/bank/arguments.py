@@ -1,14 +1,12 @@
 """The options that several subcommands of `cinderbank bank` share."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
@@ -91,9 +89,6 @@ class ResultOptions(BankOptions, OutputOptions):
         return self.output != "json" and not self.all_namespaces
 
 
-Options = TypeVar("Options", bound=ResultOptions)
-
-
 @dataclass(frozen=True, kw_only=True)
 class MaintenanceOptions(ResultOptions):
     listings_are_current: bool
@@ -107,7 +102,7 @@ class FilterOptions(ResultOptions):
     until: datetime | None
 
 
-def run_in_banks(
+def run_in_banks[Options: ResultOptions](
     arguments: Options, work: Callable[[Options], Result], combine: Callable[[AllResults], Result] | None = None
 ) -> int:
     """Do `work` in the bank or, with --all-namespaces, in each bank, and return the exit code. `work` and `combine`

@@ -1,7 +1,5 @@
 """Runs the operator's checks and garbage collections in `cinderbank job`."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

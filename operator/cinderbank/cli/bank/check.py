@@ -1,7 +1,5 @@
 """The command `cinderbank bank check`."""
 
-from __future__ import annotations
-
 import argparse
 import secrets
 import sys

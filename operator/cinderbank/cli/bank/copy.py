@@ -1,7 +1,5 @@
 """The command `cinderbank bank copy`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

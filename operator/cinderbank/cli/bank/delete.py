@@ -1,7 +1,5 @@
 """The command `cinderbank bank delete`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The command `cinderbank bank export`."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import sys

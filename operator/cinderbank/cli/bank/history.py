@@ -1,7 +1,5 @@
 """The command `cinderbank bank history`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any

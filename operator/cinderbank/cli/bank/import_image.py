@@ -1,7 +1,5 @@
 """The command `cinderbank bank import`."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import signal

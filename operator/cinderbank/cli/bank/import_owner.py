@@ -1,7 +1,5 @@
 """The owner of imports. It defaults to the host, because an import involves neither a cloud nor a cluster."""
 
-from __future__ import annotations
-
 import hmac
 import os
 import re

@@ -1,7 +1,5 @@
 """The command `cinderbank bank key add`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """The command `cinderbank bank key list`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The command `cinderbank bank key remove`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.bank.format.crypto import list_keys

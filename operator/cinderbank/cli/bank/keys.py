@@ -1,7 +1,5 @@
 """Helpers for the subcommands of `cinderbank bank key`."""
 
-from __future__ import annotations
-
 import sys
 
 from cinderbank.bank.bank import StoredBank

@@ -1,7 +1,5 @@
 """The command `cinderbank bank list`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The command `cinderbank bank policy`."""
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import dataclass

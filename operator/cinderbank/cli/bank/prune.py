@@ -1,9 +1,7 @@
 """The command `cinderbank bank prune`."""
 
-from __future__ import annotations
-
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from zoneinfo import ZoneInfo
@@ -14,6 +12,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.runs import read_server
 from cinderbank.bank.data.reader import find_chunks
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import map_parallel
@@ -100,14 +99,15 @@ def prune(arguments: PruneOptions) -> int:
     """
     rules, zone = _parse_retention(arguments), ZoneInfo(time_zone_of(arguments))
     with open_for_maintenance(arguments, writes=arguments.yes) as bank:
-        backups = _find_candidates(bank, arguments)
+        manifests: list[Manifest] = []
+        backups = _find_candidates(bank, arguments, manifests.append)
         if rules.max_deletes_per_run is None:
             deleted_at = max(filter(None, (at for _, at in state.list_tombstones(bank.store, bank.site))), default=None)
             rules = replace(rules, max_deletes_per_run=default_delete_limit(list(backups.values()), deleted_at))
         verdicts = _plan_retention(bank, backups, rules, zone)
         to_delete = [CommitKey(*backups[each.child.name].key) for each in verdicts if not each.kept]
         if arguments.yes:
-            _delete(bank, to_delete)
+            _delete(bank, to_delete, manifests)
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
@@ -120,7 +120,7 @@ def prune(arguments: PruneOptions) -> int:
     return TRY_AGAIN if is_behind and arguments.yes else OK
 
 
-def _delete(bank: StoredBank, backups: Sequence[CommitKey]) -> None:
+def _delete(bank: StoredBank, backups: Sequence[CommitKey], already_read: Sequence[Manifest]) -> None:
     """Delete these backups. An earlier prune may have been interrupted, so there can be work without any."""
     unfinished = [] if bank.read_only else bank.unfinished_deletions()
     if not backups and not unfinished:
@@ -133,7 +133,7 @@ def _delete(bank: StoredBank, backups: Sequence[CommitKey]) -> None:
         if backup_id in new:
             formats.say(f"deleted {backup_id}")
 
-    bank.delete_all(sorted({*backups, *unfinished}), report)
+    bank.delete_all(sorted({*backups, *unfinished}), report, already_read)
     if bank.store.has_stale_listings():
         formats.say(DEFERRED_SPACE_HINT)
 
@@ -145,7 +145,9 @@ def _parse_retention(arguments: PruneOptions) -> retention.RetentionRules:
     return RetentionSpec.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
-def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, Backup]:
+def _find_candidates(
+    bank: StoredBank, arguments: PruneOptions, on_manifest: Callable[[Manifest], None]
+) -> dict[str, Backup]:
     """Return the selected backups that this user may prune, by backup ID. Print why the others are skipped."""
     keys = [PointKey(*each) for each in listing.list_backup_keys(bank.store, listing.BackupFilter(bank.site))]
     if not keys and (others := [each for each in state.list_sites(bank.store) if each != bank.site]):
@@ -153,7 +155,7 @@ def _find_candidates(bank: StoredBank, arguments: PruneOptions) -> dict[str, Bac
             f"site {bank.site} has no backups; each site prunes only its own. Sites with backups: {', '.join(others)}"
         )
     objects, tags = volume_backups_by_id(arguments.bank), dict(arguments.tag).items()
-    everything = from_bank.read_backups(bank, keys)
+    everything = from_bank.read_backups(bank, keys, on_manifest)
     if importer := arguments.imported_by:
         everything = [it for it in everything if it.unreadable or it.tags.get(IMPORTER_TAG) == importer]
         if not everything:

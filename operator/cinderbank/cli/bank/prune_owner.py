@@ -1,7 +1,5 @@
 """Finds out for which project or cluster `cinderbank bank prune` runs, and who else is active under its site's name."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

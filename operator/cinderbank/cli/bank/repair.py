@@ -1,7 +1,5 @@
 """The command `cinderbank bank repair`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The command `cinderbank bank serve`."""
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import suppress

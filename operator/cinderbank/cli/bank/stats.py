@@ -1,7 +1,5 @@
 """The command `cinderbank bank stats`."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection
 from dataclasses import asdict, dataclass

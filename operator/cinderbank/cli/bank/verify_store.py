@@ -1,7 +1,5 @@
 """The command `cinderbank bank verify-store`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import asdict, dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Parses a bank configuration file or URL into fields. No message quotes a value, because it may be a secret."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

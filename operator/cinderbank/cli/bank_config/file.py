@@ -1,7 +1,5 @@
 """Reads the bank configuration file, which names files with secrets but holds none, and opens banks and backups."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager

@@ -1,7 +1,5 @@
 """Reads a BackupBank and its Secrets as a bank configuration file, with the permissions of the user's kubeconfig."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import contextmanager, suppress
 from functools import partial

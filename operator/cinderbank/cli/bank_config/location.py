@@ -1,7 +1,5 @@
 """Determines whether --bank names a bank configuration file, a directory, a URL or a BackupBank."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the banks that --all-namespaces means: one for each namespace, in a folder below a common prefix."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from datetime import datetime

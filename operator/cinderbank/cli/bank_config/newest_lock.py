@@ -1,7 +1,5 @@
 """Finds the Object Lock setting with which a bank is written, from its commit records. Needs no encryption key."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Sequence
 from contextlib import suppress

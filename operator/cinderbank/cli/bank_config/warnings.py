@@ -1,7 +1,5 @@
 """Warnings about irreversible steps: a new bank, a new key, the first key of a bank with backups, and locks."""
 
-from __future__ import annotations
-
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.object_lock.locks import LockSetting

@@ -1,7 +1,5 @@
 """The command `cinderbank drill`."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence
@@ -137,7 +135,7 @@ def _run(cluster: Cluster, runner: DrillRunner, arguments: DrillOptions) -> None
             if runner.is_done or has_waited_enough(running, arguments, began, changed_at):
                 return
             cluster.pause()
-    except (KeyboardInterrupt, CinderbankError):
+    except KeyboardInterrupt, CinderbankError:
         say(_HOW_TO_CONTINUE)
         raise
 

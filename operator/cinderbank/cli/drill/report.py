@@ -1,7 +1,5 @@
 """The report of `cinderbank drill`. It is complete on stdout, so that it can be saved and given to an auditor."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The command `cinderbank files get`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Opens a backup for `cinderbank files` through a temporary Pod. Importing it loads the Kubernetes client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The command `cinderbank files list`."""
 
-from __future__ import annotations
-
 import base64
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Opens the backup that `cinderbank files` reads: directly from the bank if possible, or else through a Pod."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

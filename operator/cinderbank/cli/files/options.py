@@ -1,7 +1,5 @@
 """The options with which `cinderbank files` selects a backup, a file system and paths."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from typing import Self

@@ -1,7 +1,5 @@
 """The command `cinderbank move`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -1,7 +1,5 @@
 """The typed options of `cinderbank move`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.cli.backends.options import FollowOptions

@@ -1,7 +1,5 @@
 """Prints the plan and the results of a move."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import redirect_stdout

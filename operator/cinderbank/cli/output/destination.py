@@ -1,8 +1,6 @@
 """Writes the data of a command to the file, device or pipe that the user has named. All checks precede the first byte,
 so a refusal changes nothing. A regular file is replaced only by a complete one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re
@@ -251,7 +249,7 @@ def _descriptor_number(name: str) -> int | None:
 def _stat_stream(stream: TextIO) -> os.stat_result | None:
     try:
         return os.fstat(stream.fileno())
-    except (OSError, AttributeError):  # a program that calls `main` collects the output in memory
+    except OSError, AttributeError:  # a program that calls `main` collects the output in memory
         return None
 
 

@@ -1,7 +1,5 @@
 """Refuses to overwrite a block device or a disk image that is in use, and a device that cannot hold the data."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

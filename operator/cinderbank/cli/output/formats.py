@@ -1,7 +1,5 @@
 """Formats output as tables or JSON. Both are built from the same rows, whose keys are the JSON field names."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -4,8 +4,6 @@ Each `print` is one line: a line feed within it is replaced like any other contr
 or escape sequences on purpose, such as JSON or a progress bar, is passed as `Verbatim`. Bytes are not filtered.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import unicodedata

@@ -1,8 +1,6 @@
 """Keeps a command working when its output cannot be written: a closed pipe or descriptor, a full disk, a lost terminal.
 A failed write is dropped and recorded, so that no `print` can abort a backup or skip the report of a failure."""
 
-from __future__ import annotations
-
 import io
 import os
 import select
@@ -124,7 +122,7 @@ def _wrap_stream(stream: TextIO | None, number: int) -> TextIO:
     if stream is not None:
         try:
             number = stream.fileno()
-        except (OSError, AttributeError):  # a program that calls `main` collects the output in memory
+        except OSError, AttributeError:  # a program that calls `main` collects the output in memory
             return stream
         with suppress(OSError):
             stream.flush()

@@ -1,7 +1,5 @@
 """Draws progress on stderr with rich. Import this module only if stderr is a terminal: rich is slow to import."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import IO, cast

@@ -1,7 +1,5 @@
 """`cinderbank restore --all-pvcs --all-namespaces` for a ClusterBackupBank: shows the plan, and asks once."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace

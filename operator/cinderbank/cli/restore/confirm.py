@@ -1,7 +1,5 @@
 """Shows the plan of restores, and asks for confirmation."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """The grant that an administrator's `restore` or `rollback` makes for a namespace that was created again."""
 
-from __future__ import annotations
-
 import sys
 
 from cinderbank.api.view import BackupBank
@@ -55,7 +53,7 @@ def grant_before_planning(cluster: Cluster, arguments: BackendOptions) -> int | 
 def _find_cluster_bank(cluster: Cluster, arguments: BackendOptions) -> Raw | None:
     try:
         bank = cluster.bank(arguments.bank or arguments.cluster_bank_of_credentials)
-    except (InvalidSpec, Forbidden):
+    except InvalidSpec, Forbidden:
         return None  # the command reports that if it needs the BackupBank
     return grants.wait_until_validated(cluster, bank) if BackupBank(bank).spec.cluster_bank else None
 

@@ -1,7 +1,5 @@
 """Confirms a rollback or its undo, follows its progress, and prints the result."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Sequence

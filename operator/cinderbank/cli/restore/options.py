@@ -1,7 +1,5 @@
 """The typed options of `cinderbank restore`, and all checks of their combinations."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Self
 

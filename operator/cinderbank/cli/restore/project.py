@@ -1,7 +1,5 @@
 """Runs `restore --server` where the project's state matters: with patterns, --all-volumes or a shared volume."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """Adds the estimated duration to the plan of all namespaces."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Shows a whole recovery in one line: its PVCs, bytes, rate and remaining time."""
 
-from __future__ import annotations
-
 import math
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """`cinderbank restore --all-pvcs` and `--reserve`: starts the restores, and reports when GitOps may sync."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Set

@@ -1,7 +1,5 @@
 """The command `cinderbank rollback`."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import dataclass, replace
 from functools import partial

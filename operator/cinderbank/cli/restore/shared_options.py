@@ -1,7 +1,5 @@
 """The options that `restore` and `rollback` share, and the rules from which their checks are built."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The `BackupSource` of a command that reads the bank itself. It needs no dry run, and never lags."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """A read cache for a command that searches one bank several times within seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

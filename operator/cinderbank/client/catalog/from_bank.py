@@ -1,8 +1,6 @@
 """Lists the backups of a bank from the bank itself, for commands that choose among many volumes."""
 
-from __future__ import annotations
-
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
 from itertools import compress, islice
 
@@ -13,6 +11,7 @@ from cinderbank.bank.catalog.listing import READERS, begun_at, first_id, read_en
 from cinderbank.bank.catalog.search import keys_around_restores
 from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED
 from cinderbank.bank.catalog.volume_listing import VolumeListing
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.stored_catalog import StoredCatalog
@@ -88,18 +87,26 @@ def recent_in_bank(bank: StoredBank, volume_ids: Collection[str], max_age: timed
     return read_backups(bank, keys)
 
 
-def read_backups(bank: StoredBank, keys: Sequence[PointKey]) -> list[Backup]:
-    damaged = StoredCatalog(bank).damaged(set(keys))
-    return list(
-        filter(None, map_parallel(lambda key: read_backup(bank, key, DAMAGED if key in damaged else ""), keys, READERS))
-    )
+def read_backups(
+    bank: StoredBank, keys: Sequence[PointKey], on_manifest: Callable[[Manifest], None] | None = None
+) -> list[Backup]:
+    catalog = StoredCatalog(bank, on_manifest)
+    damaged = catalog.damaged(set(keys))
+    backups = map_parallel(lambda key: _read_backup(catalog, key, DAMAGED if key in damaged else ""), keys, READERS)
+    return list(filter(None, backups))
 
 
 def read_backup(
     bank: StoredBank, key: PointKey, fault: str = "", commit: state.StoredCommit | None = None
 ) -> Backup | None:
     """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
-    described = StoredCatalog(bank).look(key, commit=commit)
+    return _read_backup(StoredCatalog(bank), key, fault, commit)
+
+
+def _read_backup(
+    catalog: StoredCatalog, key: PointKey, fault: str, commit: state.StoredCommit | None = None
+) -> Backup | None:
+    described = catalog.look(key, commit=commit)
     if not isinstance(described, ReadableBackup):
         return None if described is None else Backup(key=key, at=begun_at(key.backup_id), unreadable=described)
     return Backup.of(described.about, fault, described.fingerprint)

@@ -1,7 +1,5 @@
 """Lists the backups of a bank from a cluster's objects, for commands that choose among many volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

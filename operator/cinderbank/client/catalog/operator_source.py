@@ -1,8 +1,6 @@
 """The `BackupSource` of a user who may not read the bank. Lists come from the catalog, which lags by minutes. Histories
 come from dry runs, for which the operator reads the bank itself."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta

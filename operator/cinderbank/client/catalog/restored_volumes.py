@@ -1,7 +1,5 @@
 """Distinguishes a restored volume from the original, which often has the same name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

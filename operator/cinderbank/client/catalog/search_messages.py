@@ -1,7 +1,5 @@
 """Translates the VolumeRestore fields in the messages of a backup search, for commands that only read a backup."""
 
-from __future__ import annotations
-
 import re
 
 _MESSAGE_REWRITES = (

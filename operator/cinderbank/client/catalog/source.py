@@ -1,8 +1,6 @@
 """The one interface through which a plan learns of backups. bank_source.py implements it where the CLI reads the bank,
 and operator_source.py where only the operator can."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

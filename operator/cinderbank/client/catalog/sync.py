@@ -1,8 +1,6 @@
 """Asks the operator to sync the catalog of a bank now, so that a plan does not rest on an old list of backups. The
 request is an annotation that the BackupBank's status repeats, so it needs no bank access and no common clock."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The checks of `cinderbank doctor` for the keys of the Ceph transport."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 

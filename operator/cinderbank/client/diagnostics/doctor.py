@@ -1,7 +1,5 @@
 """Checks the installation, the objects of a namespace and its cloud for what stops or slows down backups. Only reads."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What the checks of `cinderbank doctor` report, and how an error becomes such a finding."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal

@@ -1,7 +1,5 @@
 """Collects what was logged about one of our objects: its Events, the operator's lines, and those of its Job."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

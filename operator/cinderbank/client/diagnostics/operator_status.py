@@ -1,7 +1,5 @@
 """Finds the operator that serves a namespace, and checks that it runs. Most users lack permission and get Forbidden."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from cinderbank.api.view import BackupBank

@@ -1,7 +1,5 @@
 """Finds out whether the S3 keys of a site could destroy a backup."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """Collects the files of a support bundle: our objects, their Events, and the Pods and logs of the operator. It has no
 Secrets. Fields in which people keep passwords are removed, and all other texts are redacted like a log."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """Lets a repeated command continue an interrupted one. A drill has a mark until its command has reported the result,
 so the cluster holds all that is needed, and the command may be repeated on another machine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Deletes the requested drills that later ones have made needless. Those of policies and manifests are left alone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Builds the VolumeRestore of a requested drill."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, raw_json

@@ -1,8 +1,6 @@
 """Runs the drills of one command, a few at a time. The operator queues them for Cinder's quota. A namespace's
 ResourceQuota fails a drill instead, so that one is repeated alone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache

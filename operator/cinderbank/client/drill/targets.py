@@ -1,7 +1,5 @@
 """Decides which PVCs and volumes a drill command covers, and which backup of each it tests."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

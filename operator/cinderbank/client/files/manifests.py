@@ -7,8 +7,6 @@
 Each object goes with the one before it, and Kubernetes deletes the Job at its deadline. So nothing depends on the command.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank import velero

@@ -1,7 +1,5 @@
 """Chooses the backup that a temporary Pod mounts, and refuses what cannot work. It creates nothing but dry runs."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

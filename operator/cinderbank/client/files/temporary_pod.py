@@ -1,7 +1,5 @@
 """Runs the Job that mounts a backup, keeps it alive while the command works, and deletes it. See manifests.py."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

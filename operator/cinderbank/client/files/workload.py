@@ -1,7 +1,5 @@
 """Finds out how the workload of a PVC runs, so that the temporary Pod can read what that can read."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

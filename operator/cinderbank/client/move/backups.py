@@ -1,7 +1,5 @@
 """The backups of a move: the final run at the source, and the first run at the target."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 

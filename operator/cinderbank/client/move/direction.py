@@ -8,8 +8,6 @@
 | is a sibling, or unrelated | | refused |
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

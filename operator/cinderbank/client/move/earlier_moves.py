@@ -1,7 +1,5 @@
 """Decides what a move takes over from an interrupted one, and whether a completed one forbids it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cinderbank.client.advice import is_reserved

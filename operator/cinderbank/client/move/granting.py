@@ -1,7 +1,5 @@
 """Grants the target of a move the backups that the source sees, if its cluster had an earlier namespace of the name."""
 
-from __future__ import annotations
-
 from cinderbank.client import grants
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.kube.objects import BACKUP_BANK

@@ -1,7 +1,5 @@
 """Sets and removes the marks of an unfinished move (api/unfinished_move.py). Idempotent. Raises what KubeApi raises."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 

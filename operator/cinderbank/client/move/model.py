@@ -1,7 +1,5 @@
 """The plan for one namespace, and the objects that follow from it. plan_namespace.py fills it in."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Plans a move of one namespace or of all. It changes nothing, and works while the applications run."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

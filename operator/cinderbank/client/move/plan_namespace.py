@@ -1,7 +1,5 @@
 """Plans the move of one namespace: which PVCs move, and what is in the way."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from cinderbank.api.view import AnyKind

@@ -1,7 +1,5 @@
 """Finds out where each new volume of a move would come from, before its final backup exists."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

@@ -12,15 +12,12 @@
 An outage is no failure. Each request waits for its end (kube/outages.py), and one that lasts too long only interrupts.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
-from typing import TypeVar
 
 from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import ObjectProblem, explain_reason, find_problems, has_succeeded, is_stalled
@@ -69,8 +66,7 @@ MAX_BINDING_SECONDS = 600
 MAX_STALLED_SECONDS = 120
 MAX_CANCEL_SECONDS = 600
 
-T = TypeVar("T")
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 """Work that yields whenever it has to wait, so that one thread can move all namespaces at once."""
 
 

@@ -1,7 +1,5 @@
 """Reads Cinder from the user's machine. Only Cinder can prove that nobody has attached a volume."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from contextlib import ExitStack

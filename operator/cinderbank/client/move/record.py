@@ -1,7 +1,5 @@
 """The record of a move. It is an annotation of the source's Namespace, so the command can continue on any machine."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from pydantic import Field, ValidationError

@@ -1,8 +1,6 @@
 """Lets a volume move that is only reserved at the source. The move creates its PVC there, because a ClusterBackupBank
 backs up no volume without one. From then on it is a PVC like any other. Pure functions."""
 
-from __future__ import annotations
-
 from cinderbank.api.run_status import PvcStatus
 from cinderbank.api.view import or_empty
 from cinderbank.api.volume_restore import PlanStatus

@@ -1,7 +1,5 @@
 """Builds the VolumeRestores of a move, and recognizes those of an earlier attempt. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Reads one namespace at the source and at the target of a move. Every function may raise CinderbankError."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

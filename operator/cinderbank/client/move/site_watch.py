@@ -1,7 +1,5 @@
 """What waiting moves poll. One list serves all namespaces, so the rate of requests does not grow with them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from contextlib import suppress

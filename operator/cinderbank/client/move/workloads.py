@@ -1,7 +1,5 @@
 """Finds the workloads that stand in the way of a move."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from cinderbank.client.cluster import Cluster

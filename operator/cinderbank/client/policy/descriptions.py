@@ -1,7 +1,5 @@
 """Describes the schedule, the selection and the retention of a policy in words. Pure functions that accept invalid specs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Builds a VolumeBackupPolicy from a user's choices, and computes its run times and its selection. Pure functions."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

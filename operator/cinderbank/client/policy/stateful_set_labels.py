@@ -1,7 +1,5 @@
 """Finds the labels by which a policy selects the PVCs of a StatefulSet, including those of later replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """Changes an existing policy for the CLI and the web UI, without overwriting what somebody else has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

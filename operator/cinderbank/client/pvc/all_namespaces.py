@@ -1,7 +1,5 @@
 """Prepares the namespaces of a ClusterBackupBank for a disaster recovery, and combines their plans."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ The client reads the bank itself, because a namespace may not exist yet. So the 
 what this machine can see (preflight.py). After the confirmation, each plan is made again with the operator's check.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Set
@@ -13,7 +11,7 @@ from concurrent.futures import Future
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.bank import layout
@@ -47,7 +45,6 @@ from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.opening import Store
 
-P = TypeVar("P", RecoveryPlan, NamespacePlan)
 _CHECKS_AT_ONCE = 8
 _UNCONFIRMED = ObjectProblem(
     "Conflict",
@@ -309,7 +306,7 @@ def _without_unconfirmed(plan: RecoveryPlan, labels: Set[str]) -> RecoveryPlan:
     return replace(_without(plan, labels), problems=problems, namespaces=parts)
 
 
-def _without(plan: P, labels: Set[str]) -> P:
+def _without[P: (RecoveryPlan, NamespacePlan)](plan: P, labels: Set[str]) -> P:
     return replace(
         plan,
         rows=[row for row in plan.rows if f"{row['namespace']}/{row['claim']}" not in labels],

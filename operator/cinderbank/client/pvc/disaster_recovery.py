@@ -1,7 +1,5 @@
 """Decides which PVCs of a bank get a reserved volume in a rebuilt cluster, and with which warnings. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

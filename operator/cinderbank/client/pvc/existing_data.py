@@ -1,7 +1,5 @@
 """Checks that a PVC or a reserved volume that exists already has the backup that the command would choose now."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the PVCs that a user means, and the Pods that use them, with the user's permissions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager

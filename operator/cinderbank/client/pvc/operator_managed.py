@@ -1,7 +1,5 @@
 """Decides which PVCs need more than a reserved volume, and what to report before the GitOps sync. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

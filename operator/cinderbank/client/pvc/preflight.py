@@ -1,7 +1,5 @@
 """Checks volume types, zones, quota and chunks from the user's machine, before there is a namespace for dry runs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.api.run_status import SourceVolume

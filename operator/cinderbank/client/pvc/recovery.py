@@ -1,11 +1,8 @@
 """Makes one plan for each namespace of `--all-pvcs` and `--reserve`. Each restores with its own BackupBank and
 credentials, and one that cannot does not hold back the others. cluster_recovery.py adds the namespaces that are missing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
-from typing import TypeVar
 
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.store.interface import map_parallel
@@ -18,8 +15,6 @@ from cinderbank.client.restore.planner import make_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
 from cinderbank.kube.objects import BACKUP_BANK
-
-T = TypeVar("T")
 
 
 def plan_recovery(backend: ClusterBackend, request: ReserveRequest) -> RecoveryPlan:
@@ -107,7 +102,7 @@ class _OwnBanks:
             target.existing_times = times
         return self._for_each(targets, lambda name: make_plan(self._backends[name], targets[name]))
 
-    def _for_each(self, names: Collection[str], step: Callable[[str], T]) -> dict[str, T]:
+    def _for_each[T](self, names: Collection[str], step: Callable[[str], T]) -> dict[str, T]:
         """Return the results of the namespaces that have no error. Each mostly waits, so they run in parallel."""
 
         def attempt(name: str) -> T | CinderbankError:

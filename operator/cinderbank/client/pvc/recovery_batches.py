@@ -4,8 +4,6 @@ The operator serves all namespaces in turn. Hundreds of new banks at once would 
 runs unanswered for so long that they are abandoned.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Estimates how long the recovery of a cluster takes, and which limit decides that. Pure functions."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

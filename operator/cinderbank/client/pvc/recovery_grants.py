@@ -1,7 +1,5 @@
 """Decides which backups a restore of all namespaces uses if a name has had several owners, and makes its grants."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

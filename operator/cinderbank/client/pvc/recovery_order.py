@@ -4,8 +4,6 @@ The operator serves restores in no fixed order, and a restored volume never give
 restores in waves, each after the previous one has ended.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Set
 from datetime import timedelta

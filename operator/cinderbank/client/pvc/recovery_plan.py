@@ -1,7 +1,5 @@
 """The plan of `--all-pvcs` and `--reserve`, which is a list of the plans of namespaces. A label is NAMESPACE/PVC."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Keeps the VolumeRestores of a recovery up to date, with a number of requests per poll that does not grow with it."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import time

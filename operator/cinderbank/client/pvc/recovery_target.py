@@ -1,8 +1,6 @@
 """The target of `--all-pvcs` and `--reserve` in one namespace: volumes that are reserved for PVCs that come later.
 `--all-pvcs` also creates the PVCs that a controller must find (operator_managed.py). A label is NAMESPACE/PVC."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ A restore by name refuses to choose, because the user may want the data that the
 site has another task: it gives back what the site had at its end, which is what counted as protected there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Checks that reserved PersistentVolumes still wait for their PVCs. The operator does so only every five minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

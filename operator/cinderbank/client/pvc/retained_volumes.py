@@ -1,7 +1,5 @@
 """Finds the volumes that rollbacks have retained, from the best source that the user may read."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Decides which restores an undo reverts. Pure functions; `volumes` has the present PersistentVolume of each PVC."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 A rollback is all or nothing, so what is already back is a whole set. `find_or_plan` looks for that first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

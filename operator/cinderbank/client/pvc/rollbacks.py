@@ -12,8 +12,6 @@ So the same command finds what it has begun:
 | has ended otherwise | begins anew |
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

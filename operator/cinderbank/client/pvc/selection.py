@@ -1,7 +1,5 @@
 """Step 1 of `--all-pvcs` and `--reserve`: finds the PVCs of one namespace that a request means."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -5,8 +5,6 @@ still waits for its back-off, because an extra try would count toward the limits
 not confirm the request, and version 0.5.0 ignores it, so a caller waits for a fixed time.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What a plan needs from a bank and a cloud. cli/backends/ implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Protocol
 

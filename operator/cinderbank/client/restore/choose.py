@@ -1,7 +1,5 @@
 """Step 2 of a plan: reads the history of each selected volume, and gives it the backup that `choose_backups` decides."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Explains that one of several PVCs has no matching backup. The operator sees each PVC alone, so it suspects the bank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

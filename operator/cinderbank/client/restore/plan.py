@@ -1,7 +1,5 @@
 """What a user sees of a plan, and the VolumeRestores that it creates."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

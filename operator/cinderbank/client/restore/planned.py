@@ -1,7 +1,5 @@
 """One restore on its way through the steps of a plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any

@@ -11,11 +11,9 @@
 A target adds only its own refusals and effects. Steps 1 to 4 create nothing but dry runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.creation import create_once
@@ -27,10 +25,8 @@ from cinderbank.client.run_specs import with_backup_id
 from cinderbank.kube.objects import Raw
 from cinderbank.mappings import value_at
 
-P_co = TypeVar("P_co", covariant=True)
 
-
-class Target(Protocol[P_co]):
+class Target[P](Protocol):
     """What is restored: volumes, PVCs, a rollback or servers. Every member may raise CinderbankError."""
 
     def select(self) -> Selection: ...
@@ -38,11 +34,11 @@ class Target(Protocol[P_co]):
     def is_back(self, restore: PlannedRestore) -> bool:
         """Return True if an earlier command has restored this volume, or is restoring it."""
 
-    def to_plan(self, chosen: Chosen) -> P_co:
+    def to_plan(self, chosen: Chosen) -> P:
         """`chosen` has all selected restores. Those that are not back are checked."""
 
 
-def make_plan(backend: PlanningBackend, target: Target[P_co]) -> P_co:
+def make_plan[P](backend: PlanningBackend, target: Target[P]) -> P:
     """Take the steps 1 to 4. Raises CinderbankError."""
     chosen = choose(backend.source, target.select())
     back = {each.label for each in chosen.restores if target.is_back(each)}

@@ -1,7 +1,5 @@
 """The typed request of each restore mode. A restore by name uses `UserRestoreRequest` itself."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Explains a `RunChoice` in terms of a command's options. Nothing here changes which backup a volume gets."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The target of restores into new volumes: by name, of a whole site, or of the members of sets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ A guest's disks, and those of its peers, name its addresses, so a port asks for 
 a private network of the project: on any other, an address that is free today may be meant for somebody else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_address

@@ -4,8 +4,6 @@ The command may be killed at any request, so the request that creates a server a
 does the same for its ports.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Selects the sets of the servers that a restore names. Their members are then restored like any other volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -14,8 +14,6 @@ Nova does not delete these ports with their server, so they keep its addresses. 
 them if they fit, and never deletes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

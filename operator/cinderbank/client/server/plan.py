@@ -1,7 +1,5 @@
 """The plan of one restored server: the original's settings with the options applied, and the mark of its origin."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

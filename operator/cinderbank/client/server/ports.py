@@ -5,8 +5,6 @@
 3. A setting that is unknown or not allowed is left out, so that the port passes less traffic, and a warning says so.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Only a mark proves that something is restored, never a name. Nothing here leads to a deletion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

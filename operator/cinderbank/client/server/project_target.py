@@ -1,7 +1,5 @@
 """The target of `restore --server` with patterns or with --all-volumes, which can be repeated until everything is back."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

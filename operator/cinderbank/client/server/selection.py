@@ -1,7 +1,5 @@
 """Decides from a site's backups which servers and volumes a restore with patterns means. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Finds the sets of servers among backups, and the server that a name means. `choose_backups` chooses among its sets."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Lists the backups that the VolumeBackups and RecoveryPoints show, and which of them are usable. Pure functions."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the last drill of each volume. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime

@@ -3,8 +3,6 @@
 A volume that may still be in use is never folded or called replaced, because that would hide its lack of backups.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace

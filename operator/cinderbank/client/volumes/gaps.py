@@ -1,7 +1,5 @@
 """Finds which volumes and backups the list may lack. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

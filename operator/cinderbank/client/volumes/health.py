@@ -3,8 +3,6 @@
 A status keeps its last, often healthy, values until the operator looks again. Other objects show the failure earlier.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Summarizes each of our objects, so that thousands of backups fit into memory. Pure functions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

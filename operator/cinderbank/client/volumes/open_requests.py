@@ -1,7 +1,5 @@
 """Tells whether an object waits for the operator, and since when. Pure functions."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cinderbank.api.bank_status import CatalogStatus

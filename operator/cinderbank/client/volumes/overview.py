@@ -10,8 +10,6 @@
 | Say what is not known | gaps.py |
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

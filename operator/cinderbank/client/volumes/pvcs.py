@@ -1,7 +1,5 @@
 """Finds the PVCs that exist, and the volume that each has now, from the best source that the user may read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Reads what the list of volumes needs, with one request for each kind, whatever the number of objects."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -64,5 +62,5 @@ def read_surroundings(cluster: Cluster, *, everywhere: bool) -> Surroundings:
 def _list_if_allowed(cluster: Cluster, path: str) -> list[Raw] | None:
     try:
         return cluster.api.list_at_once(path)
-    except (Forbidden, SourceGone):
+    except Forbidden, SourceGone:
         return None

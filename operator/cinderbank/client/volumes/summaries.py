@@ -1,7 +1,5 @@
 """Collects what the objects of each namespace say about each volume. Pure functions."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Under a ClusterBackupBank the operator judges each PVC, and its verdict is only ever made worse here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

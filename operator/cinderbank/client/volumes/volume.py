@@ -1,7 +1,5 @@
 """One entry of the list of volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 There is no finalizer: a deleted check leaves only its reports in the bank, which stay true.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

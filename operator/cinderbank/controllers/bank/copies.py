@@ -1,7 +1,5 @@
 """Copies every backup of a bank's site into another bank, as `BackupBank.spec.copyTo` says."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The backups are counted again when the VolumeBackups of the bank have changed (`
 finds other backups than were counted. The sync notices what copies, other sites and the CLI have done.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from dataclasses import dataclass

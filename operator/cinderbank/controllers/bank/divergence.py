@@ -4,8 +4,6 @@ The RecoveryPoints have the newest backup of each volume, which shows whether a 
 is the bank read: the backups around their restores show which side has changed, and may be too old for the catalog.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The metrics that give the size of each bank, and that tell the teams' own objects from the administrator's."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 

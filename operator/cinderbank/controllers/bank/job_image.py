@@ -1,7 +1,5 @@
 """Finds the container image of the operator's Jobs, which teams cannot read in its PodTemplate."""
 
-from __future__ import annotations
-
 import time
 
 from cinderbank.api.bank_status import MAX_IMAGE_CHARACTERS

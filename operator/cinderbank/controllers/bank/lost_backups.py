@@ -4,8 +4,6 @@ docs/reference/verification.md#lost-backups lists the reasons. The inventory and
 they only choose the backups to look up. A VolumeBackup that agrees with the listing costs no request.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Mapping, Set

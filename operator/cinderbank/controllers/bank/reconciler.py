@@ -1,7 +1,5 @@
 """Reconciles BackupBanks: validates them at an interval, maintains them, and syncs their catalog. There is no finalizer."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from contextlib import suppress

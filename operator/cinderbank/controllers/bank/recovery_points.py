@@ -1,7 +1,5 @@
 """Keeps the RecoveryPoints of a BackupBank in sync with the backups in its bank."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -374,7 +372,7 @@ class KubeRecoveryPoints:
         status = point_status(found, degraded, previous, generation, now)
         try:
             apply_status(self._api, raw, status)
-        except (SourceGone, Conflict):
+        except SourceGone, Conflict:
             return
         except InvalidSpec as error:
             if isinstance(found, UnreadableBackup):

@@ -1,7 +1,5 @@
 """Decides what status.size of a BackupBank shows. Pure functions."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cinderbank.api.bank_status import BackupBankStatus, SizeStatus

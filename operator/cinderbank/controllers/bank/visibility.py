@@ -1,7 +1,5 @@
 """Keeps status.visibility of the BackupBanks of a ClusterBackupBank current. `Context.open_bank` obeys it."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ They have no owner reference and none of the parent's labels or annotations. So 
 deletes a bank while its runs still need it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

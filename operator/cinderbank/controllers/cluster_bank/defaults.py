@@ -4,8 +4,6 @@ They are written into the spec once, as Kubernetes does with the default Storage
 no existing object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import timedelta
 from functools import reduce

@@ -4,8 +4,6 @@ A BackupBank records its own namespace. That leaves the namespaces that are not 
 before the operator kept records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from cinderbank.bank import layout

@@ -1,7 +1,5 @@
 """Reads what a ClusterBackupBank needs to know about every namespace, with one list request for each kind."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

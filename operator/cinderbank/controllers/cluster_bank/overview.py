@@ -1,7 +1,5 @@
 """Builds what a ClusterBackupBank reports about the PVCs: for each namespace, and for the whole cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Decides which PVCs of the cluster are protected, for the status of a ClusterBackupBank. Pure functions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Nothing here deletes a VolumeBackup or writes to a bank.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Decides which namespaces get a bank, and whether a ClusterBackupBank is Accepted and Ready. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from cinderbank.api.backup_bank import is_read_only

@@ -3,8 +3,6 @@
 Kubernetes refuses such selectors. The CRD cannot, because an object that an earlier release has accepted stays valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec

@@ -1,7 +1,5 @@
 """Divides the bandwidth limit of a BackupBank among its transfers, and checks that each gets enough."""
 
-from __future__ import annotations
-
 from cinderbank.api.backup_bank import BackupBankSpec, BankLimits
 from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS
 from cinderbank.errors import InvalidSpec

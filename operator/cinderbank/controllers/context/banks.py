@@ -1,7 +1,5 @@
 """Opens and validates the bank of a BackupBank with its Secrets, and caches its client."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, replace
 from pathlib import Path

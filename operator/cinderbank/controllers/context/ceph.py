@@ -4,8 +4,6 @@ A key reaches the volumes of every project, and only Cinder's responses decide w
 come from the Cinder that the administrator trusts, whatever the namespace's clouds.yaml says. See docs/security.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

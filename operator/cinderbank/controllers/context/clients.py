@@ -1,7 +1,5 @@
 """Holds the clients that all reconcilers share, in one Context."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime

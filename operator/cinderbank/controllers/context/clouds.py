@@ -1,7 +1,5 @@
 """Connects to the OpenStack cloud that a Secret describes, and caches its clients."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Decides whether a namespace gets the credentials of a ClusterBackupBank; see docs/reference/security.md."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterable

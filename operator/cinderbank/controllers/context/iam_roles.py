@@ -1,7 +1,5 @@
 """Decides whether a BackupBank may use the operator's own identity, and for which role (spec.s3.webIdentity)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.api.backup_bank import WebIdentityRole

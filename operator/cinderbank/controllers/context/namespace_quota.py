@@ -1,7 +1,5 @@
 """Applies a namespace's ResourceQuotas to the volumes that Kubernetes does not charge to them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Restricts the Cinder project of a ClusterBackupBank to the volumes of one namespace; see docs/reference/security.md."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ The same is done for a run under a ClusterBackupBank whose finalizer was removed
 In the bank nothing is deleted: maintenance ends the session of a backup that nobody continues.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress

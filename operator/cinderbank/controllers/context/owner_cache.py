@@ -1,7 +1,5 @@
 """Shares the scan for the owners of a bank's backups among all policies and VolumeBackups, and limits its rate."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Hashable
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 """Passes status.protection from the reconciler of a ClusterBackupBank, which decides it, to that of each BackupBank,
 which writes it. So each status has one writer."""
 
-from __future__ import annotations
-
 from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.kube.objects import Key
 

@@ -3,8 +3,6 @@
 The index comes from the watch and may be stale. That can only delay a rollback, because stages only move forward.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads the Secrets of clouds and banks, and writes their CA certificates to files."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

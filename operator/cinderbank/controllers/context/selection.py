@@ -5,8 +5,6 @@ down from before the namespace left until after it returned. So the BackupBank's
 since when the selection is known to be uninterrupted. See docs/adr/0056-deletions-by-teams.md.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from cinderbank.api.selection_status import SelectionStatus

@@ -1,7 +1,5 @@
 """Finds a policy's orphans, which are backups in the bank without a VolumeBackup, and its volumes that are gone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress

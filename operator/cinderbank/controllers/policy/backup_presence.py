@@ -1,7 +1,5 @@
 """Checks that the banks hold, and can open, the backups that policies rely on, and caches the results."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable

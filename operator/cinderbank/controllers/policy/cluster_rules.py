@@ -1,7 +1,5 @@
 """Reads the retention of the ClusterBackupBanks in whose banks a policy has backups."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Finds the volumes that a policy no longer selects: released if an edit of its selector dropped them, else lost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

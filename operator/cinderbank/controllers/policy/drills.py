@@ -1,7 +1,5 @@
 """Creates and deletes the VolumeRestores of a policy's drills."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.controllers.context.clients import Context

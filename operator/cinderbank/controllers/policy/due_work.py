@@ -1,7 +1,5 @@
 """Combines a policy's schedule, its other runs and its repeats into the backups that are due. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Reads what the default policy of a ClusterBackupBank needs to know about the policies of the team."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from cinderbank.api.view import AnyKind

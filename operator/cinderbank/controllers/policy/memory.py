@@ -1,7 +1,5 @@
 """Records the intent of a policy: the run that it begins, or the number of backups that it will delete."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.controllers.context.clients import Context

@@ -1,7 +1,5 @@
 """Records the objective of a ClusterBackupBank in the backups that policies make there."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Reads volumes and PVCs for a policy, and creates and deletes its VolumeBackups and drills."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
@@ -500,7 +498,7 @@ class PolicyObjects:
                 raw = self._api.merge_patch(path, spec_patch(raw, deletionPolicy="Delete"))
             metadata = raw["metadata"]
             self._api.delete(path, metadata["uid"], metadata["resourceVersion"])
-        except (Conflict, SourceGone):
+        except Conflict, SourceGone:
             return False  # it was changed in the meantime: retention decides again
         return True
 

@@ -1,7 +1,5 @@
 """Finds the backups that a policy's rules would delete, but that its namespace does not own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache, partial
 

@@ -1,7 +1,5 @@
 """Reads the Pods and PVCs from which `policy.pod_groups` forms the groups of a run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reconciles VolumeBackupPolicies: creates VolumeBackups, applies retention and starts drills."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

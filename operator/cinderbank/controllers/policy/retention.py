@@ -5,8 +5,6 @@ something to delete. The second reads those from the API server and the bank, so
 what the second decision names is deleted.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Follows the rollbacks and undos of each namespace, and wakes its policies when one has ended (`policy.rollbacks`)."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Resolves the selector of a policy to volumes, through the PVCs, servers and other policies that it depends on."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -5,8 +5,6 @@ each group of PVCs that share a Pod, is a set of its own, and no other volume ca
 so with them there are as few sets as possible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Builds the status of a VolumeBackupPolicy: its conditions, and its lists of volumes cut to a length that fits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Finds out whether a policy's namespace is suspended, and whether its volumes are in use all the same."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime

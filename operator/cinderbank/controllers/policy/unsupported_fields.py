@@ -1,7 +1,5 @@
 """What a policy reports if it has template.spec.copies or spec.verify. It makes its backups in either case."""
 
-from __future__ import annotations
-
 from cinderbank.api.unsupported_fields import COPIES_NOT_SUPPORTED, VERIFY_NOT_SUPPORTED
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.errors import InvalidSpec

@@ -1,7 +1,5 @@
 """Selects the volumes of a policy's spec.group, and deletes the group snapshots that version 0.1.0 has left."""
 
-from __future__ import annotations
-
 import re
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec

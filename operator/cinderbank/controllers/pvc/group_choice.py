@@ -11,8 +11,6 @@ Each PVC has its own VolumeRestore, and they may be created minutes apart. So ea
 If there is no such backup, its restore fails, and the PVC stays Pending.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ Only pending PVCs are tracked, and each reconciliation reads its objects again. 
 PVC, so a stale view or a restart creates no second one. It has no labels, so that no policy or GitOps tool adopts it.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import threading

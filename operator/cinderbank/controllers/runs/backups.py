@@ -1,7 +1,5 @@
 """Reconciles VolumeBackups: their origin, their metrics, and whether a deleted object may delete its backup."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import replace

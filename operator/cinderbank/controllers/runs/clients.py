@@ -1,7 +1,5 @@
 """Opens the cloud and the bank of a backup or restore, and keeps them for its next reconciliation."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec

@@ -4,8 +4,6 @@ Both are named after the object that they work for, and the PVC is in the operat
 driver attaches the volume when the Job's Pod is scheduled, and detaches it when the Pod has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

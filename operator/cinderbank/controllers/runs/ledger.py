@@ -5,8 +5,6 @@ a run creates any, it gets an entry: a ConfigMap in the operator's namespace. Th
 cleaned up. `vanished.py` looks for entries whose run is gone.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import suppress

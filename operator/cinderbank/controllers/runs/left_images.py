@@ -1,7 +1,5 @@
 """Hands the temporary image of a restore to `OrphanCleaner`, if the restore ends while its volume is a clone of it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Tells the run queue and the quota reservations what a backup or restore holds, and what it waits for."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -8,8 +8,6 @@ A run may also continue with a state that it has not written yet. Losing that st
 Its first result after a start of the operator is always written, so that no crash loop repeats one step forever.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

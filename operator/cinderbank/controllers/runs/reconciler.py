@@ -1,7 +1,5 @@
 """What the reconcilers of VolumeBackups and VolumeRestores share: builds the context, and runs one reconciliation."""
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
@@ -48,7 +46,7 @@ from cinderbank.runs import intents
 from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_blocked, reconcile_run
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import POLL_SECONDS
-from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity
+from cinderbank.runs.state import Memory, Phase, Record, RunIdentity
 from cinderbank.runs.steps import Idle, OfflineContext, ReconcileContext, Records
 from cinderbank.runs.wait_limits import MAX_DELAY_SECONDS
 
@@ -223,7 +221,7 @@ class RunReconciler(ABC):
         restore = VolumeRestore(raw)
         return ImageLeavingRecords(records, restore, partial(self._context.left.keep_image, restore))
 
-    def _reset_backoff(self, key: Key, memory: M, access: object = ()) -> M:
+    def _reset_backoff[M: Memory](self, key: Key, memory: M, access: object = ()) -> M:
         """Return `memory` without its back-off if the cloud or the bank could not be opened before, the bank cannot now,
         or their credentials are new. The back-off is for services that respond with errors. A missing Secret or BackupBank
         shows nothing about them, and neither does a restart of the operator, which often is the fix."""

@@ -4,8 +4,6 @@ Such a restore has no work in the cloud or the bank, and polls only because Pers
 reads that one object. Any doubt ends the rest, and leads to a complete reconciliation.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reconciles VolumeRestores: finds the backup that the source names, and adds what only restores observe."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace

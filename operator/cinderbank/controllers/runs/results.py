@@ -1,7 +1,5 @@
 """Reports the result of a reconciliation in the metrics and in the log."""
 
-from __future__ import annotations
-
 import logging
 import time
 

@@ -1,19 +1,15 @@
 """Lets restores that are planned together share what they read about their Cinder project."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from cinderbank.cache import Cache
 from cinderbank.openstack.rate_limit import LIST_WAIT_SECONDS
 from cinderbank.ports.clock import Clock
-
-T = TypeVar("T")
 
 _MAX_AGE = timedelta(seconds=30)
 """A restore that is planned again after an error must see what the user has corrected."""
@@ -49,7 +45,7 @@ class SharedReadings:
     def forget(self, uid: str) -> None:
         self._arrivals.pop(uid, None)
 
-    def get(self, uid: str, origin: str, name: str, read: Callable[[], T]) -> T:
+    def get[T](self, uid: str, origin: str, name: str, read: Callable[[], T]) -> T:
         """Return the reading `name` of a `CloudClients.origin` for this restore. Errors of `read` are not shared."""
         self.see(uid)
         subject = self._subjects.get((origin, name), _Subject)

@@ -1,7 +1,5 @@
 """Shows a VolumeRestore what the VolumeStandbys of its namespace have for it (the interface `Standbys`)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

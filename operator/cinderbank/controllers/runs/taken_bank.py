@@ -4,8 +4,6 @@ A team may edit, delete or replace the BackupBank of a ClusterBackupBank. A back
 waits with its snapshot and its volume. The usual delay limits, which are meant for outages, would let other teams wait for hours.
 """
 
-from __future__ import annotations
-
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.view import BackupBank
 from cinderbank.controllers.context.clients import Context

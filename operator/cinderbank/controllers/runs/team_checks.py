@@ -1,8 +1,6 @@
 """Fails a backup or restore that asks a ClusterBackupBank for more than a team may have, before it creates anything.
 Keeps a restore from deleting a volume that may have been given to another team."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

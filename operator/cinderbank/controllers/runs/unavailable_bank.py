@@ -1,7 +1,5 @@
 """Lets a run finish its work in the cloud while its BackupBank cannot be opened."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NoReturn

@@ -3,8 +3,6 @@
 No copy is deleted here, nor with the VolumeBackup: it may be the only backup that is left outside the first bank.
 """
 
-from __future__ import annotations
-
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.unsupported_fields import COPIES_NOT_SUPPORTED
 from cinderbank.api.view import VolumeBackup, raw_json

@@ -4,8 +4,6 @@ Only an entry of this cluster leads to a deletion. No list of the project does, 
 with the same site name, create resources with the same tags there.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Reads the recent backups of a standby's site from the bank. Each manifest is read once."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace

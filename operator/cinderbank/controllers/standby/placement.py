@@ -1,7 +1,5 @@
 """Checks transport, volume type, zone and quota before a standby creates any volume."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

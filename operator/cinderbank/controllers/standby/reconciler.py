@@ -1,7 +1,5 @@
 """Reconciles VolumeStandbys: observes, decides, stores the status with its optimistic lock, and only then sends requests."""
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The index may be out of date. That can delay a lease, but cannot cause a second 
 its lease never writes again.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection

@@ -5,8 +5,6 @@ external-provisioner v6.3.0). The annotation pv.kubernetes.io/provisioned-by let
 volume of a PersistentVolume with reclaim policy Delete.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -399,7 +397,7 @@ def quantity_bytes(text: str) -> int:
     max_bytes = 1 << 100
     try:
         size: int = math.ceil(min(parse_quantity(text), max_bytes))  # type: ignore[no-untyped-call]
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         return max_bytes
     return size
 

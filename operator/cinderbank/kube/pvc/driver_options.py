@@ -1,8 +1,6 @@
 """Reads StorageClasses, and reads and writes the driver's options of a PersistentVolume. Sends no request. The names
 are those of "StorageClass Secrets" in the Kubernetes CSI documentation, and of the Cinder CSI driver."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

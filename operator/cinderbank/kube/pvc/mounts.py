@@ -1,7 +1,5 @@
 """Finds out which PVCs the Pods of a namespace mount."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

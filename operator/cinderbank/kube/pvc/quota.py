@@ -1,7 +1,5 @@
 """Computes whether PVCs fit into the ResourceQuotas of their namespace, as Kubernetes charges them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal

@@ -1,8 +1,6 @@
 """Checks what the API server would refuse during a rollback. Every write here is a dry run. Admission precedes the name
 check, so creating a PVC that still exists returns any refusal, and otherwise 409."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

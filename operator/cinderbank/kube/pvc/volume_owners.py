@@ -1,7 +1,5 @@
 """Finds out to which namespaces the cluster's PersistentVolumes give each Cinder volume."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

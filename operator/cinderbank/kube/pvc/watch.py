@@ -1,8 +1,6 @@
 """Watches PVCs where the operator has permission, holding at most one page of a list in memory. The permission is
 optional, so Forbidden is not an error. kopf is not used, because a 403 would end all its watches."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

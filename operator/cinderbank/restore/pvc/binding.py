@@ -13,8 +13,6 @@ as ours only if their label has our uid. The clean-up deletes the PVC, then the 
 volume. It never deletes a PVC that existed before the restore. For Reserve and Replace, see `restore.pvc.rollback`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 

@@ -8,8 +8,6 @@
 | a file system that fills the volume | asks the driver to grow it at the first mount |
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

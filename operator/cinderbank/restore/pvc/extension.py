@@ -13,8 +13,6 @@ Only a new PersistentVolume can tell the driver to grow the file system. No erro
 clean-up would delete its volume.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, Unavailable

@@ -3,8 +3,6 @@
 A backup of a PVC with the mode Filesystem has one. In any other, the superblock is looked for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ The PVC gets one VolumeRestore, and that alone gives it a volume. So no error he
 | | Canceled | it stays, until the policy requests another one |
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 

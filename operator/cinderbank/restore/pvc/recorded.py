@@ -1,7 +1,5 @@
 """Decides when a restore gives back the request and the reclaim policy that its backup records. Pure functions."""
 
-from __future__ import annotations
-
 from cinderbank import lineage
 from cinderbank.facts import size_gib
 from cinderbank.restore.steps import RestoreObserved

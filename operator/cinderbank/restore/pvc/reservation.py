@@ -1,7 +1,5 @@
 """The checks and steps that reserve the new volume for its PVC. `restore.pvc.rollback` continues from there."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cinderbank.errors import Conflict, InvalidSpec

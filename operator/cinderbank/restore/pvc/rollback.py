@@ -12,8 +12,6 @@ old one. An admission policy refuses the PVC from every other creator meanwhile.
 canceled continues in `rollback_revert`. ADRs 32 and 44 have the reasons.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unavailable

@@ -1,7 +1,5 @@
 """Which volume the PVC of a rollback has, and the steps that the rollback and its revert share."""
 
-from __future__ import annotations
-
 from cinderbank.restore.pvc.binding import DeletePersistentVolume
 from cinderbank.restore.pvc.rollback_set import format_few_names, stage_poll_seconds
 from cinderbank.restore.pvc.rollback_steps import DisownClaim, ReleaseClaim, StopPods, WakeStatefulSet

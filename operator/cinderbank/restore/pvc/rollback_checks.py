@@ -2,8 +2,6 @@
 is final, and a finalizer, quota or webhook that stops the new PVC would also stop the revert. So only these checks keep
 the application running."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 

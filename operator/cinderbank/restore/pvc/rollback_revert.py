@@ -12,8 +12,6 @@ A Withdrawn member becomes Confirmed only after another one has. So Confirmed an
 however late the members see each other.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.errors import Unavailable

@@ -1,7 +1,5 @@
 """How the restores of a set wait for each other, and fail together. `restore.pvc.rollback` has their stages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

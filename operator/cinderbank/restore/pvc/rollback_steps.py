@@ -1,7 +1,5 @@
 """The steps with which a rollback retains the old volume of a PVC and replaces it with the new one."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The two restores that read no backup: an undo, and the empty volume of a PVC that has none."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank import lineage

@@ -4,8 +4,6 @@ Cinder's `updated_at` changes with every attachment, but does not say whose it w
 restore has caused one, was watching at that time, and has seen no second attachment.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.facts import TransferSucceeded, VolumeFacts

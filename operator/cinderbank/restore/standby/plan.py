@@ -1,7 +1,5 @@
 """Decides whether a restore uses a standby volume, when its backup is pinned."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.errors import ResourceFailed

@@ -4,8 +4,6 @@ An update ends at Written. Any other restore continues with restore/rules.py: af
 Returned with a new one. Until it is released, the volume lacks the restore's tag, so no cleanup can delete it.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.errors import ResourceFailed

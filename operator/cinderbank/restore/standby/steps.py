@@ -1,7 +1,5 @@
 """The steps of a restore that holds, or waits for, the lease of a standby volume."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any

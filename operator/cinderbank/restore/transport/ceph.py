@@ -1,8 +1,6 @@
 """A restore into Ceph: a job writes and flushes the RBD image of an empty volume that is marked as unfinished. Then the
 volume gets its name, or for a drill, a second job compares it."""
 
-from __future__ import annotations
-
 from cinderbank.facts import ENCRYPTION_TAG, GIB, JobAbsent, RunWarning, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume

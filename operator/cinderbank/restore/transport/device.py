@@ -5,8 +5,6 @@
 A drill attaches its volume a second time and compares it, so that it reads no cache of the first attachment.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts

@@ -1,7 +1,5 @@
 """The steps and rules of the transports whose job writes the new volume itself: Ceph and Device."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 

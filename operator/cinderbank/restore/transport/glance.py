@@ -4,8 +4,6 @@ The stages are evaluated from the last one back. Is there an image that was veri
 transfer the data into one. For a drill, Cinder then copies the scratch volume into a second image, which a job compares.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable

@@ -1,7 +1,5 @@
 """The transports of a restore or a drill, in the order in which Auto prefers them."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from cinderbank.facts import VolumeFacts

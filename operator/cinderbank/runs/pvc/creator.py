@@ -4,8 +4,6 @@ A backup stores only facts, so that a later release can infer more. docs/databas
 The names in this file are those of Kubernetes and of deployment tools. Every other program counts as a controller.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

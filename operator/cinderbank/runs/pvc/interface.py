@@ -5,8 +5,6 @@ PVC's uid. Anyone who may create PVCs can write any volumeName into one, but onl
 write a claimRef. So nothing of a volume is used or shown unless both agree.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 The same filter runs when they are recorded and when they are read, because a bank is not trusted.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -123,6 +121,6 @@ def metadata_from_tags(tags: Mapping[str, str]) -> PvcMetadata | None:
         fields = json.loads(text[: 2 * MAX_METADATA_CHARACTERS])
         found = portable_metadata(fields.get("labels", {}), fields.get("annotations", {})) or PvcMetadata()
         earlier = [key if _is_valid_key(key, any_case=True) else OTHER_KEYS for key in fields.get("leftOut", ())]
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         return PvcMetadata(left_out=(OTHER_KEYS,))
     return replace(found, left_out=_truncate_keys([*found.left_out, *earlier]))

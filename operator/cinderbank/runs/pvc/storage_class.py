@@ -1,7 +1,5 @@
 """What the CSI provisioner takes from a StorageClass, and a restore must therefore give to its PersistentVolume."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Recognizes the PVCs that cinderbank creates for its own use. They are neither backed up, moved nor counted."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -5,16 +5,14 @@ Auto continues with Device or Glance, and Ceph fails. The keys are requested aga
 have written the status that says Ceph. A job that is running keeps its key.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, Unsupported
 from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
 from cinderbank.runs import intents
-from cinderbank.runs.rules import L, transfer_step
-from cinderbank.runs.state import M, RunObserved, Transport, TransportChoice
+from cinderbank.runs.rules import transfer_step
+from cinderbank.runs.state import Memory, RunObserved, Transport, TransportChoice
 from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
 ENCRYPTED_OBSTACLE = "the Ceph transport is not used for volumes that Cinder encrypts"
@@ -23,7 +21,7 @@ _LIBRBD_FAILURES = frozenset({Retryable.default_reason, "InternalError", "NoProg
 """librbd may cause these failures. If the last attempt ends with one, another transport may still succeed."""
 
 
-def with_ceph_keys(o: L, context: ReconcileContext, obstacle: str, *, writes: bool) -> L:
+def with_ceph_keys[L: RunObserved](o: L, context: ReconcileContext, obstacle: str, *, writes: bool) -> L:
     """Add the Ceph keys, or record why there are none. `obstacle`, if set, is why Ceph does not suit this run."""
     memory = o.memory
     is_allowed = o.request.transport in (Transport.AUTO, Transport.CEPH)
@@ -58,7 +56,7 @@ class GiveUpCeph(Effect):
 
     cause: RunWarning
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         context.records.event(self.cause.reason, self.cause.message, warning=True)
         for step in (intents.TRANSFER, intents.TRANSFER_ERRORS, intents.COMPARE, intents.WRITTEN):

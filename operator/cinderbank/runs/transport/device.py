@@ -7,8 +7,6 @@ The volume is the temporary one of a backup, or the new one of a restore; never 
 docs/adr/0019-devices.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -19,14 +17,13 @@ from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import (
     POLL_SECONDS,
-    L,
     age_seconds,
     delete_volumes,
     end_transfer,
     retry_transfer,
     wait_for_create,
 )
-from cinderbank.runs.state import M, RunObserved, TempResource, Transport, TransportChoice, required
+from cinderbank.runs.state import Memory, RunObserved, TempResource, Transport, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait, cinder_for
 from cinderbank.runs.wait_limits import worked_seconds
 
@@ -42,7 +39,7 @@ itself waits six minutes for a lost node."""
 MAX_REATTACH_SECONDS = 12 * 3600
 
 
-def with_attach_check(
+def with_attach_check[L: RunObserved](
     seen: L, context: ReconcileContext, zone: str | None, *, is_needed: bool, is_encrypted: bool = False
 ) -> L:
     """Add whether a volume in this zone can be attached. If a device `is_needed` because Glance cannot do the work, or
@@ -66,7 +63,7 @@ def with_attach_check(
     return replace(seen, can_attach=True)
 
 
-def with_device(seen: L, context: ReconcileContext, key: str, value: str) -> L:
+def with_device[L: RunObserved](seen: L, context: ReconcileContext, key: str, value: str) -> L:
     """Add the device's PVC and PersistentVolume, and the volumes with this tag in the project of the nodes."""
     devices = context.devices
     if devices is None:
@@ -97,7 +94,7 @@ class GiveUpDevice(Step):
     reason: str
     message: str
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.records.event(self.reason, self.message, warning=True)
         memory = intents.drop(intents.reset_tries(memory, intents.VOLUME), intents.TRANSFER)
         return replace(memory, transport=None, transport_reason="", no_device=NoDevice(self.reason, self.message))
@@ -109,7 +106,7 @@ class CreateDevice(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         try:
             required(context.devices).create(self.volume)
         except Permanent as error:
@@ -121,10 +118,10 @@ class CreateDevice(Effect):
 class DeleteDevice(Effect):
     intent = "delete-device"
 
-    def begun(self, memory: M, now: datetime) -> M:
+    def begun[M: Memory](self, memory: M, now: datetime) -> M:
         return intents.mark_begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # tries stays 1
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         required(context.devices).delete()
         return memory
 
@@ -138,7 +135,7 @@ class MoveVolume(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         comes_back = self.volume.id in o.moved
         receiver = context.cinder if comes_back else required(context.devices).cinder()
         try:
@@ -155,7 +152,7 @@ class MoveVolume(Effect):
 class WithdrawOffer(Effect):
     volume: VolumeFacts
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         cinder_for(self.volume.id, o, context).withdraw_offer(self.volume.id)
         return memory
 

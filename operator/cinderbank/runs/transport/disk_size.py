@@ -5,8 +5,6 @@ the second copy of a GPT or for the end of a file system. So a backup has the wh
 restored into a volume of the next GiB.
 """
 
-from __future__ import annotations
-
 from cinderbank.facts import CONVERTED_FORMATS, GIB, MIB, ImageFacts
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES
 

@@ -8,8 +8,6 @@ A failed image is created again, up to `retry_limit` times. Cinder gives the ima
 Glance may refuse in many ways (Cinder bug 1945500). Nothing needs them there, so they are removed before a second try.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -48,7 +46,7 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import M, Memory, RunObserved, Transport
+from cinderbank.runs.state import Memory, RunObserved, Transport
 from cinderbank.runs.steps import (
     DeleteImage,
     Effect,
@@ -86,7 +84,7 @@ class ImageUpload:
 class FallBackToVdi(FallBack):
     """Record the change too, so that the formats do not alternate for ever if both fail."""
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         memory = intents.mark_begun(memory, intents.RAW_REFUSED, o.now, creates=False)
         return FallBack.perform(self, o, context, memory)
 
@@ -99,7 +97,7 @@ class UploadToImage(Effect):
     image_name: str
     upload: ImageUpload
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         upload, disk_format = self.upload, self.upload.transport.disk_format
         try:
             new_id = context.cinder.upload_to_image(self.volume.id, image_name=self.image_name, disk_format=disk_format)
@@ -121,7 +119,7 @@ class RemoveImageProperties(Effect):
     intent = "image-properties"
     volume: VolumeFacts
 
-    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         for key in self.volume.image_metadata:
             with suppress(Permanent):  # the next upload shows whether this one matters
                 context.cinder.delete_image_metadata(self.volume.id, [key])

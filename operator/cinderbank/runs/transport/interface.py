@@ -13,17 +13,14 @@ The first transport of a registry that accepts a backup or restore is chosen. On
 `Memory.transport`, so that the next one is chosen. Glance comes last, and never declines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
-from cinderbank.runs.rules import L
-from cinderbank.runs.state import Memory, Transport
+from cinderbank.runs.state import Memory, RunObserved, Transport
 from cinderbank.runs.steps import ReconcileContext, Step
 
 
-class RunTransport(Protocol[L]):
+class RunTransport[L: RunObserved](Protocol):
     """What the module of a transport defines. All functions but `observe` are pure rules (runs/rules.py)."""
 
     NAME: Transport
@@ -38,16 +35,13 @@ class RunTransport(Protocol[L]):
         """Return the next step to delete what keeps the volumes busy, or None if this transport has left nothing."""
 
 
-_T = TypeVar("_T", bound=RunTransport[Any])
-
-
-def chosen_transport(transports: Sequence[_T], memory: Memory) -> _T:
+def chosen_transport[T: RunTransport[Any]](transports: Sequence[T], memory: Memory) -> T:
     """Return the transport in use. For Glance, the status records the image format instead of its name."""
     name = memory.transport if memory.is_direct else Transport.GLANCE
     return next(each for each in transports if name is each.NAME)
 
 
-def clean_up_abandoned(transports: Sequence[RunTransport[L]], o: L) -> Step | None:
+def clean_up_abandoned[L: RunObserved](transports: Sequence[RunTransport[L]], o: L) -> Step | None:
     """Return the next clean-up step of the transports that may have been tried before the chosen one, or None."""
     earlier = transports[: transports.index(chosen_transport(transports, o.memory))]
     return next((step for each in earlier if (step := each.clean_up(o))), None)

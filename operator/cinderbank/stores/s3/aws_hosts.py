@@ -1,7 +1,5 @@
 """The host names of S3 and STS at AWS. Pure. A test compares them with botocore's for every public region."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 from urllib.parse import urlsplit

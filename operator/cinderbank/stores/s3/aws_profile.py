@@ -4,8 +4,6 @@ Where the CLI would ignore a setting and connect to AWS instead of the user's ow
 Nothing here opens a connection or runs a program.
 """
 
-from __future__ import annotations
-
 import configparser
 import os
 import re

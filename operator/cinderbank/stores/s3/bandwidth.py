@@ -1,7 +1,5 @@
 """Limits the bytes per second to and from an S3 store, for all threads of a process together."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Builds the documents for setting up a bucket: the least permissions of a site, and the lifecycle rule."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Knows the connections of a pool, so that another thread can break off the requests that wait on them."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import suppress

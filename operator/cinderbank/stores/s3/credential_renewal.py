@@ -1,7 +1,5 @@
 """Gives a store the keys to sign with, and new ones from the same source when the store has refused them."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

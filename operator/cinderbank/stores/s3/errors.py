@@ -5,8 +5,6 @@ it, in an S3 error document: the page of a proxy proves nothing, whatever its st
 statuses and our own words, because texts of the HTTP client or of a store may repeat secrets that were sent.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 import ssl

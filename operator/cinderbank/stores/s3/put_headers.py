@@ -1,7 +1,5 @@
 """The headers with which an object is written: encryption by the store, storage class, lock and checksum. Pure."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -3,8 +3,6 @@
 Stores and proxies may ignore `Range`, answer with another range, or compress the body.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import NamedTuple
 

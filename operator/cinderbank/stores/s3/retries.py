@@ -1,7 +1,5 @@
 """Decides whether and when a failed request to S3 is sent again."""
 
-from __future__ import annotations
-
 import copy
 import random
 import time

@@ -5,8 +5,6 @@ cannot send If-None-Match with one, and take any 404 for a missing object (docs/
 because proxies log them, and some stores (Cloudflare R2) accept them for some methods only.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
@@ -402,7 +400,7 @@ class S3Requests:
         is then lost, so the headers are sent again without a body to find the cause."""
         try:
             return self.send("PUT", key, body=body, headers=headers)
-        except (SSLError, ProtocolError):
+        except SSLError, ProtocolError:
             if body_bytes(body) < LARGE_BODY_BYTES:
                 raise
             problem = self._probe_put(key, body_bytes(body), headers)

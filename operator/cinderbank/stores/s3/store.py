@@ -5,8 +5,6 @@ outage. A listing ends only with a complete response that says it is the last pa
 replaced: see `S3Store` and docs/stores.md. Failed requests are retried here and nowhere else.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 import re
@@ -19,7 +17,6 @@ from datetime import datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
 from operator import attrgetter
-from typing import TypeVar
 from xml.sax.saxutils import escape
 
 import urllib3
@@ -63,8 +60,6 @@ from cinderbank.stores.s3.xml_documents import (
     was_never_versioned,
 )
 
-T = TypeVar("T")
-Row = TypeVar("Row", bound=ListingRow | Version)
 ABSENT_CODES = ("NoSuchKey", "NoSuchVersion")
 TIME_CHANGING_SERVERS = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
 """Matches the servers that change a version's time when its lock is extended: by name, or by the request id of radosgw,
@@ -442,11 +437,11 @@ class S3Store(VersionedStore):
             if row.key > after:
                 yield self._to_bank_row(row)
 
-    def _to_bank_row(self, row: Row) -> Row:
+    def _to_bank_row[Row: ListingRow | Version](self, row: Row) -> Row:
         storage_class = self._location.writing.listed_class(row.storage_class)
         return replace(row, key=row.key.removeprefix(self._root), storage_class=storage_class)
 
-    def _list(
+    def _list[Row: ListingRow | Version](
         self,
         prefix: str,
         query: dict[str, str],
@@ -600,7 +595,7 @@ class S3Store(VersionedStore):
         except Unsupported:  # the store ignores `?object-lock`
             return BucketLock(False)
 
-    def _retry(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
+    def _retry[T](self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Return the result of `call`, which must be safe to repeat. Retry temporary failures, and renew refused keys.
         Raises the last problem as a CinderbankError."""
         tries = Tries(self._retries, self._patience, self._location.endpoint_url)
@@ -660,7 +655,7 @@ def _is_from_swift(response: urllib3.BaseHTTPResponse) -> bool:
 def _header_time(response: urllib3.BaseHTTPResponse, name: str) -> datetime | None:
     try:
         moment = parsedate_to_datetime(response.headers.get(name, ""))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return moment if moment.tzinfo else None
 

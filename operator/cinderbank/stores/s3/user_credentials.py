@@ -4,8 +4,6 @@ Variables come first, then ~/.aws/credentials and ~/.aws/config. No metadata ser
 A web identity is only named here. The operator never uses this module: its own identity must not serve tenants.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ minio's provider makes the request and reads the response. It is sent through ou
 with the token in the body: proxies write URLs into their logs. No message has the token, or a text of the server.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import threading
@@ -127,7 +125,7 @@ class AssumedKeys:
         try:
             found = provider.retrieve()
             keys = S3Credentials(found.access_key, found.secret_key, found.session_token, identity.source)
-        except (ValueError, ParseError, InvalidSpec):
+        except ValueError, ParseError, InvalidSpec:
             raise S3Problem.retryable(f"the response of the STS {identity.sts_endpoint} has no credentials") from None
         now = self._clock()
         lifetime = found.expiration.replace(tzinfo=UTC).timestamp() - now if found.expiration else SESSION_SECONDS

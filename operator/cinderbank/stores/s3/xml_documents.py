@@ -1,7 +1,5 @@
 """Reads and writes the XML documents of S3. A document that is not complete raises S3Problem, and never looks empty."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from contextlib import suppress

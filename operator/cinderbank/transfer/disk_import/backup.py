@@ -1,7 +1,5 @@
 """Stores a disk from outside Cinder as an ordinary backup: all steps of `bank.data.commit`, in one process."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

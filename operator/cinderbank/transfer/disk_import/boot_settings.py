@@ -1,7 +1,5 @@
 """The boot settings of an import: what it keeps from the last import, and whether they suit the disk."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cinderbank.bank.bank import StoredBank

@@ -1,7 +1,5 @@
 """Recognizes the text files that describe a virtual machine, which users mistake for its disk."""
 
-from __future__ import annotations
-
 import re
 
 from cinderbank.text_files import decode_head

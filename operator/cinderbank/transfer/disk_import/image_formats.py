@@ -4,8 +4,6 @@ A signature never selects a format: a guest can write any header into its raw di
 input is. The headers are checked here, before qemu sees them, because qemu would open the files that they name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Decides from the size and content of an input whether it is a whole disk."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cinderbank.errors import InvalidSpec

@@ -1,7 +1,5 @@
 """Reads the input of an import as extents: a file, a block device, a stream, or the disk in a container image."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Parses the GPT or MBR of a disk (UEFI specification, chapter 5). Any bytes are valid input."""
 
-from __future__ import annotations
-
 import re
 import struct
 import zlib

@@ -4,8 +4,6 @@
 get the open file and an explicit driver, so they neither parse a user's file name nor probe a format.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

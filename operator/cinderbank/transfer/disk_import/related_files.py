@@ -4,8 +4,6 @@ An image does not record its snapshots: they refer to it. Only the headers of fi
 name in a header is compared but never opened.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,8 +1,6 @@
 """Finds the truncations of a container image that neither `qemu-img check` nor `qemu-img map` shows, because qemu
 rounds the length of a file up to a whole sector, and reads zeros beyond its end."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 
@@ -56,5 +54,5 @@ def _inflates_to(compressed: bytes, length: int, *, is_zstd: bool) -> bool:
         if is_zstd:
             return len(zstandard.ZstdDecompressor().stream_reader(compressed).read(length)) == length
         return len(zlib.decompressobj(-zlib.MAX_WBITS).decompress(compressed, length)) == length
-    except (zlib.error, zstandard.ZstdError):
+    except zlib.error, zstandard.ZstdError:
         return False

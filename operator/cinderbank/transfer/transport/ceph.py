@@ -1,7 +1,5 @@
 """Reads a snapshot from Ceph, and writes or compares a new volume or a standby volume there, through librbd."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace

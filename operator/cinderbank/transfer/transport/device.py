@@ -8,8 +8,6 @@ and some arrays keep old data, and an encrypted one reads as noise. So a restore
 zeros only where there are none. BLKZEROOUT would save that read, but may allocate all of a thin volume.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 from collections.abc import Callable, Iterator

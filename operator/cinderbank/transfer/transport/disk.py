@@ -1,7 +1,5 @@
 """Writes a backup to a block device or an RBD image, and compares either with a backup."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import deque

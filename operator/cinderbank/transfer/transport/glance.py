@@ -1,7 +1,5 @@
 """Reads, writes and compares a volume as a Glance image."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

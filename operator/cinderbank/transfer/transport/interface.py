@@ -1,7 +1,5 @@
 """The interface between a job and a transport. The operator's side is in runs/transport/interface.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import ClassVar, Protocol
 

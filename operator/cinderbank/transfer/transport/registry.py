@@ -1,7 +1,5 @@
 """The transports of a job. The type of the source or target in its job file selects one."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

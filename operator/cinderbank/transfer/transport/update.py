@@ -1,7 +1,5 @@
 """Updates a disk to a backup, and fetches only what the disk lacks."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from itertools import count, repeat

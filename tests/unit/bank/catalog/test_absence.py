@@ -1,7 +1,5 @@
 """`doubt_about` is empty only for a claim of which the bank has no backup."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests the statistics of a bank, and how many requests they need."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.bank import layout

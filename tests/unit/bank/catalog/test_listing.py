@@ -1,7 +1,5 @@
 """Tests the list of backups in a bank."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from contextvars import copy_context

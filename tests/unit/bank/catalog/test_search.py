@@ -1,7 +1,5 @@
 """Tests how the backup for a restore is selected, and how many requests that needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Searches in a large bank: what they cost, and that what is kept between them never changes an answer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

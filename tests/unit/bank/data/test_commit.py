@@ -1,7 +1,5 @@
 """Stops writers and deleters after every request: no incomplete backup is ever visible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Tests that incremental backups store only changes, and never reuse lost chunks."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 

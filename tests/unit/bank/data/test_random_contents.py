@@ -1,7 +1,5 @@
 """Tests with random contents: restores are equal, seals have all chunks, and late requests do no harm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A transfer is killed and resumed: only the chunks that were in flight are sent again."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

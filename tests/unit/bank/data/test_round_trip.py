@@ -1,7 +1,5 @@
 """Writes backups and reads them: contents are equal, and damage is detected."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A transfer that was replaced by a newer attempt writes its manifest late (see docs/concurrency.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the hashes of blocks against their description in docs/adr/bank-format.md."""
 
-from __future__ import annotations
-
 import random
 from functools import reduce
 from operator import xor

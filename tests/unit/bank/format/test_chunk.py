@@ -1,7 +1,5 @@
 """Tests the encoding of chunks, and that changed bytes are detected."""
 
-from __future__ import annotations
-
 import os
 import random
 from pathlib import Path

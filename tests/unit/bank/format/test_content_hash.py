@@ -1,7 +1,5 @@
 """Tests the content hash of a backup, and the amount of data, both computed from the index."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests keys and encrypted objects: each opens only with its own key, at its own place."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections import Counter

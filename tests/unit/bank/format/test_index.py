@@ -1,7 +1,5 @@
 """Tests the encoding of the index, and that damaged parts are refused."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 

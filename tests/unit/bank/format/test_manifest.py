@@ -1,7 +1,5 @@
 """Tests that manifests and other JSON objects are read back equal, and that invalid ones are refused."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import tracemalloc

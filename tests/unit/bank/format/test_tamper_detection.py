@@ -1,7 +1,5 @@
 """Tests that an encrypted bank detects every change by someone who can write to the bucket."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Tests the view of a bank as it was, and the history that finds its time."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Tests what a garbage collection deletes and keeps. tests/crash/bank interrupts it."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Callable
 from dataclasses import replace

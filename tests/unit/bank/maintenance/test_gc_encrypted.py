@@ -1,7 +1,5 @@
 """Tests incremental backups and garbage collection in an encrypted bank."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Collects garbage with S3 keys that can write only for one site, as docs/security.md recommends."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from cinderbank.bank import layout

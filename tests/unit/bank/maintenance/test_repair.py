@@ -1,7 +1,5 @@
 """Tests that a repair restores lost small objects, and changes nothing else."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

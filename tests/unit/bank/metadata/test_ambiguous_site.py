@@ -1,7 +1,5 @@
 """Two sites have a backup with the same id: a command without a site is refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.bank import bank as banks

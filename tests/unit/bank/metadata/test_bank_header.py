@@ -1,7 +1,5 @@
 """Tests a lost or damaged bank.json: it is restored with the same bank id."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Looks up objects in listings: the answers, and how many requests they take."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

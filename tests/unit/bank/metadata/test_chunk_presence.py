@@ -1,7 +1,5 @@
 """Tests how missing chunks of a backup are found by listing, with a limited number of requests."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

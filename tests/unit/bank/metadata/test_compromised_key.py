@@ -4,8 +4,6 @@ He knows every data key that it opened, has a copy of everything that was ever s
 and delete objects in the bucket.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tests the damage reports of a bank."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

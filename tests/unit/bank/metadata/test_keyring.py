@@ -1,7 +1,5 @@
 """Tests how the keys of a bank are added and removed, while all backups stay readable."""
 
-from __future__ import annotations
-
 import os
 import stat
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Tests that the runbook holds against a thief who is at work while backups are still being made."""
 
-from __future__ import annotations
-
 import uuid
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests that a backup has the lock that it claims, whatever came before it."""
 
-from __future__ import annotations
-
 import math
 import random
 import uuid

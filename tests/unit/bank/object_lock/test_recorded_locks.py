@@ -1,7 +1,5 @@
 """Tests the claims that rest on earlier work: of a late seal, of a second attempt, and in a bank that was moved."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests the bounds for requests and for reading ahead, on simulated lines with a clock of their own."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 

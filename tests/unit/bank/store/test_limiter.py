@@ -1,7 +1,5 @@
 """Tests how many requests a limiter lets run at once, and how a busy store reduces them."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests data that is not damaged, but cannot be read now: the store has archived it, or its data key is damaged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

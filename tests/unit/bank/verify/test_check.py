@@ -1,7 +1,5 @@
 """Tests that a check finds every kind of damage, and reports it once."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A full check downloads each object once, and still finds the damage in every state of a patched chunk."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Tests that two operators with the same site name are detected, but not a restarted one."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the self-test of a store."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 from itertools import count

@@ -1,7 +1,5 @@
 """Whole backups and restores without Kubernetes: the real command and its jobs, against servers on localhost."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

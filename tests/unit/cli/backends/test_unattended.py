@@ -1,7 +1,5 @@
 """Backups that nobody watches: interrupted runs, volumes that hang, and the documented cron line and systemd units."""
 
-from __future__ import annotations
-
 import configparser
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests `cinderbank bank` with a backup id that exists at several sites."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

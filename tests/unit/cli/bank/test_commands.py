@@ -1,7 +1,5 @@
 """Tests the exit codes, refusals and output of `cinderbank bank`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

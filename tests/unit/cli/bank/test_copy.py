@@ -1,7 +1,5 @@
 """Tests `cinderbank bank copy`."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

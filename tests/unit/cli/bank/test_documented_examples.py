@@ -3,8 +3,6 @@
 CINDERBANK_WRITE_EXAMPLES=1 writes the new output into the page. Read it before you commit it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

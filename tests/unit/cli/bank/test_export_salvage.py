@@ -1,7 +1,5 @@
 """Tests that `export --salvage` restores every undamaged chunk, whichever other objects are lost."""
 
-from __future__ import annotations
-
 import json
 from itertools import combinations, product
 from pathlib import Path

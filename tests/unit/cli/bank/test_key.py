@@ -1,7 +1,5 @@
 """Tests `cinderbank bank key`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

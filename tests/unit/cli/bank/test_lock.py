@@ -1,7 +1,5 @@
 """Tests how the commands take `lock` and `at`. tests/contract/bank/test_locks.py runs them on stores with versions."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

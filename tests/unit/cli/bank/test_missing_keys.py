@@ -1,7 +1,5 @@
 """Tests `cinderbank bank` on an encrypted bank with wrong or missing keys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests commands and jobs on a store that fails for a while. The waits pass on a simulated clock."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """`cinderbank bank prune` applies the rules of policies to a bank alone."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import uuid

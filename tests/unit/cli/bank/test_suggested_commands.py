@@ -1,7 +1,5 @@
 """Runs the commands that error messages recommend, and checks that they solve the problem."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

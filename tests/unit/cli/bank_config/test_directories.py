@@ -1,7 +1,5 @@
 """Tests the commands with a bank in a directory, and which directories become one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """A bank, its S3 keys and its key files, as people have them."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

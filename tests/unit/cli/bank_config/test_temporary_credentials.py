@@ -1,7 +1,5 @@
 """Commands with S3 keys that expire, and with a web identity."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests where `bank export` writes. tests/contract/bank/test_as_root.py covers block devices and owners."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """No text from outside controls the terminal, and a suggested command can be pasted into a shell."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Output that cannot be written neither stops a command nor hides its failure, and a lost result is no exit code 0."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

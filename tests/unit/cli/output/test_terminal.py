@@ -1,7 +1,5 @@
 """Completion, errors, and progress in a terminal."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """What `restore --all-volumes` needs to work with thousands of volumes."""
 
-from __future__ import annotations
-
 import multiprocessing
 import resource
 from concurrent.futures import ProcessPoolExecutor

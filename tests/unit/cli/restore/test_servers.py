@@ -1,7 +1,5 @@
 """Tests which set `restore --server` chooses, and what it says about the server."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Advice, findings about a cloud, and what leaves the user's machine."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The lines of the operator's log come back as they were logged, in both formats."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests which volumes count as retained, and the commands that delete them."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.client.pvc.retained_volumes import retained_volumes

@@ -1,7 +1,5 @@
 """Tests that RecoveryPoints are kept in sync with a bank."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 from types import SimpleNamespace

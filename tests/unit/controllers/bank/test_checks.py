@@ -1,7 +1,5 @@
 """Tests how a BankCheck starts its job and reports the result."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

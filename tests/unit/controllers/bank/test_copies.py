@@ -1,7 +1,5 @@
 """Tests BackupBank.spec.copyTo: what is copied, when, and which copies are deleted."""
 
-from __future__ import annotations
-
 import os
 import re
 from copy import deepcopy

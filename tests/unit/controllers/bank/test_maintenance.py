@@ -1,7 +1,5 @@
 """Tests when a bank is collected and checked."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import timedelta

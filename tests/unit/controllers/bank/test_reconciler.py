@@ -1,7 +1,5 @@
 """Tests status and Events of a BackupBank after each validation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any

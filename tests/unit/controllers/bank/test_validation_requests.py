@@ -1,7 +1,5 @@
 """Tests which requests the validation of a BackupBank sends to the store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

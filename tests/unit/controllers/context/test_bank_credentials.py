@@ -1,7 +1,5 @@
 """With which credentials the operator opens a BackupBank."""
 
-from __future__ import annotations
-
 import time
 from base64 import b64encode
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests BackupBank.spec.limits: the bandwidth and number of transfers."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec, BankLimits

@@ -1,7 +1,5 @@
 """Tests which namespaces and clouds get the operator's Ceph keys, with real clients and servers on loopback."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests how banks and backups are found from custom resources."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 from typing import Any

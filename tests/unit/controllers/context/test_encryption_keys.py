@@ -1,7 +1,5 @@
 """Tests how the encryption keys of a bank are read from spec.encryption and its Secret."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A namespace is deleted while a backup runs: its resources in the cloud are deleted later."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any

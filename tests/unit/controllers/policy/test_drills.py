@@ -1,7 +1,5 @@
 """Tests how a policy creates and deletes the VolumeRestores of its drills."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the limits on volumes and running backups of a policy."""
 
-from __future__ import annotations
-
 from cinderbank.policy.volume_selection import VOLUME_LABEL
 from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
 from tests.unit.policy.children import volume, volume_id

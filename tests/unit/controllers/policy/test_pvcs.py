@@ -1,7 +1,5 @@
 """Tests policies that select volumes by their PersistentVolumeClaims."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

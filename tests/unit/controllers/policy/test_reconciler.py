@@ -1,7 +1,5 @@
 """Tests the reconciler of VolumeBackupPolicies, with an API server and a cloud in memory."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from types import SimpleNamespace
 from typing import Any

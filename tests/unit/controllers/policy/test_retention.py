@@ -1,7 +1,5 @@
 """Tests how a policy deletes backups, and what it checks before."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import replace

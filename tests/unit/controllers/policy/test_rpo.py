@@ -1,7 +1,5 @@
 """Tests how a policy reports its RPO and unprotected volumes, with few writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.errors import InvalidSpec, Unavailable

@@ -1,7 +1,5 @@
 """Tests policies that select servers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How a run is divided into sets."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

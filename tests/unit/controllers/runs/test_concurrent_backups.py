@@ -3,8 +3,6 @@
 The cloud takes as long as docs/benchmarks.json has it for a small volume, by the test's clock.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import replace
 from types import SimpleNamespace

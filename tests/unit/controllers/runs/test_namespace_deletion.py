@@ -3,8 +3,6 @@
 The fake answers are those of a real API server; see tests/integration/test_gitops.py.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Tests when a VolumeBackup or VolumeRestore gets a tick, and when it is left alone."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any

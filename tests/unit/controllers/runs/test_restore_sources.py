@@ -1,7 +1,5 @@
 """Tests how a restore finds its backup from a RecoveryPoint, a VolumeBackup or an id."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that nothing is created in the cloud before there is room for it, and that the oldest object comes first."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from types import SimpleNamespace

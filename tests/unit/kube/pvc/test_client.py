@@ -1,7 +1,5 @@
 """Tests how PersistentVolumeClaims and PersistentVolumes are read and created."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """What a StorageClass, a PersistentVolume and a claim pass on to their successors."""
 
-from __future__ import annotations
-
 from cinderbank.kube.pvc.client import persistent_volume_body, persistent_volume_facts, pvc_body, pvc_facts
 from cinderbank.kube.pvc.driver_options import class_facts
 from cinderbank.runs.pvc.interface import CSI_DRIVER, NewPersistentVolume, NewPvc, PvcVolume, ReclaimPolicy

@@ -1,7 +1,5 @@
 """Tests which labels and annotations of a claim are kept, and their form in a bank."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

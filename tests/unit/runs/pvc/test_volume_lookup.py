@@ -1,7 +1,5 @@
 """Tests how the Cinder volume of a PersistentVolumeClaim is found."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

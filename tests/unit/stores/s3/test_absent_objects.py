@@ -1,7 +1,5 @@
 """Tests that an object counts as absent only if the store itself says so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

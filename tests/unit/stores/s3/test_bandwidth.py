@@ -1,7 +1,5 @@
 """Tests the bandwidth limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from cinderbank.stores.s3.bandwidth import BURST_SECONDS, PIECE_BYTES, Bandwidth

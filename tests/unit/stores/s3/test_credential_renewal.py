@@ -1,7 +1,5 @@
 """A store goes on with new keys: those that somebody has stored, and those of a web identity."""
 
-from __future__ import annotations
-
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing

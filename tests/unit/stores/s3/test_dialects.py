@@ -1,7 +1,5 @@
 """Tests stores that word, order or ignore things differently."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 CINDERBANK_WRITE_REFUSALS=1 writes the table into the page.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator

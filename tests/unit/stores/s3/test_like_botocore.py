@@ -1,7 +1,5 @@
 """Compares signed headers, endpoints and regions with those of botocore. Requests only go to a server on loopback."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Tests endpoints, buckets, prefixes and regions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

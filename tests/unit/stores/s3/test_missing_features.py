@@ -1,7 +1,5 @@
 """Tests stores that lack a feature, such as `If-None-Match` or deleting many objects at once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

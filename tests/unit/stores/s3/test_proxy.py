@@ -1,7 +1,5 @@
 """Tests S3 through an HTTP proxy."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 

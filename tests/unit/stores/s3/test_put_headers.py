@@ -1,7 +1,5 @@
 """Tests the headers of a PUT, and listings of versions, with stores that differ."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import zlib

@@ -1,7 +1,5 @@
 """Tests the S3 client with the answers of a fake server: retries, limits and secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Tests TLS to an S3 store, with and without a CA file."""
 
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from collections.abc import Iterator
