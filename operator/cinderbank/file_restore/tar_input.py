@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from posixpath import dirname
-from typing import IO
+from typing import IO, Self
 
 from cinderbank.errors import DataCorrupt
 from cinderbank.file_restore.archive import (
@@ -37,17 +37,31 @@ def read_tree(pieces: Iterator[bytes], root: bytes, top: bytes) -> Iterator[TarM
     Raises DataCorrupt for an incomplete archive or one with anything else in it, and what `pieces` raises."""
     source = _Source(pieces)
     tree = _Tree(decode_name(root), decode_name(top))
-    with _refuse_malformed(), tarfile.open(fileobj=source, mode="r|", encoding="utf-8", bufsize=1 << 16) as tar:
+    with (
+        _refuse_malformed(),
+        tarfile.open(fileobj=source, mode="r|", encoding="utf-8", bufsize=1 << 16, tarinfo=_CheckedHeader) as tar,
+    ):
         while (info := tar.next()) is not None:
             vars(tar)["members"].clear()  # tarfile would keep every member in memory
             tree.add(info)
             file = tar.extractfile(info) if info.isreg() else None
             source.allow(info.size)
             yield TarMember(info, iter(()) if file is None else _read_content(file))
-        # tarfile takes a damaged or missing header for the end. A real end is two blocks of zeros, and it has read one.
+        # tarfile takes a missing header for the end. A real end is two blocks of zeros, and it has read one.
         rest = vars(tar)["fileobj"].read(2 * MAX_HEADER_BYTES)
         if tree.is_empty or len(rest) < tarfile.BLOCKSIZE or rest.strip(b"\0"):
             raise _invalid_archive("it is incomplete")
+
+
+class _CheckedHeader(tarfile.TarInfo):
+    """`tarfile` would take a damaged header for the end of the archive, and so leave out its member."""
+
+    @classmethod
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
+        try:
+            return super().fromtarfile(archive)
+        except tarfile.InvalidHeaderError as error:  # type: ignore[attr-defined]  # the stubs lack it
+            raise tarfile.ReadError(str(error)) from None
 
 
 def _invalid_archive(problem: str) -> DataCorrupt:

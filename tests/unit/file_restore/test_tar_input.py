@@ -60,6 +60,7 @@ REFUSED = {
     "a hard link out": ROOT + member("./a/b", tarfile.LNKTYPE, linkname="/etc/passwd") + END,
     "a hard link behind a link": ROOT + LINK + member("./a/b", tarfile.LNKTYPE, linkname="./a/link/passwd") + END,
     "a directory with a size": ROOT + member("./a/b", tarfile.DIRTYPE, size=512) + FILE + END,
+    "a damaged last header": ROOT + b"x" + member("./a/b")[1:] + END,
     "a negative size": ROOT + member("./a/b", pax_headers={"size": "-512"}) + END,
     "a sparse file": ROOT + member("./a/b", pax_headers={"GNU.sparse.map": "0,0", "GNU.sparse.size": "9"}) + END,
     "an unknown type": ROOT + member("./a/b", b"V") + END,
