@@ -14,8 +14,10 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import Any
 
 from urllib3 import HTTPConnectionPool, HTTPSConnectionPool, PoolManager
-from urllib3.connection import HTTPConnection, HTTPSConnection
+from urllib3.connection import HTTPConnection
 from urllib3.exceptions import ConnectTimeoutError, NameResolutionError, NewConnectionError
+
+from cinderbank.tls import TlsConnection
 
 Network = IPv4Network | IPv6Network
 
@@ -142,7 +144,7 @@ class _FilteredConnection(HTTPConnection):
             self._dns_host = name  # for the header Host and the certificate
 
 
-class _FilteredTlsConnection(_FilteredConnection, HTTPSConnection):
+class _FilteredTlsConnection(_FilteredConnection, TlsConnection):
     pass
 
 

@@ -40,7 +40,7 @@ def _make_authority(folder: Path, certificates: Iterable[Certificate], signing_k
     authority = f"/CN=rig {folder.parent.name} authority"
     _openssl(partial, "req", "-x509", *NEW_EC_KEY, "-keyout", "ca.key", "-out", "ca.crt",
              "-days", DAYS, "-subj", authority,
-             "-addext", "keyUsage=critical,keyCertSign")  # Python 3.13 requires it  # fmt: skip
+             "-addext", "keyUsage=critical,keyCertSign")  # fmt: skip
     for certificate in certificates:
         _sign(partial, certificate)
     for name in signing_keys:

@@ -11,6 +11,7 @@ from kubernetes.client import ApiClient
 
 from cinderbank.errors import InvalidSpec, KubeAuthRefused
 from cinderbank.kube.kubeconfig import KubeLogin
+from cinderbank.tls import install_tls
 
 RENEWAL_PAUSE_SECONDS = 10.0
 """The pause after a renewal that did not help. Otherwise each request would start the plugin, which may open a browser."""
@@ -68,7 +69,9 @@ class KubeSession:
         # the work queue retries; three retries of the client itself would hide an outage and block the thread
         configuration.retries = urllib3.Retry(total=1, redirect=0)
         # A connection keeps the certificate of its handshake, so new credentials need a new pool.
-        self.client = ApiClient(configuration)
+        client = ApiClient(configuration)
+        install_tls(client.rest_client.pool_manager)
+        self.client = client
         self.identity = login.identity
         # If new credentials seem expired already, our clock is ahead. Then only a 401 shows their end.
         is_plausible = login.expires_at is not None and login.expires_at > datetime.now(UTC)

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+import ssl
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
@@ -19,6 +20,7 @@ from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.kubeconfig import library_default_paths
 from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.model import GROUP, VERSION
+from cinderbank.tls import without_extension_checks
 
 log = logging.getLogger(__name__)
 
@@ -168,6 +170,11 @@ def build_settings() -> kopf.OperatorSettings:
     return settings
 
 
+class _ConnectionInfo(kopf.ConnectionInfo):
+    def as_ssl_context(self) -> ssl.SSLContext:
+        return without_extension_checks(super().as_ssl_context())
+
+
 def build_registry() -> kopf.OperatorRegistry:
     """Return a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
     registry = kopf.OperatorRegistry()
@@ -181,7 +188,7 @@ def build_registry() -> kopf.OperatorRegistry:
         except CinderbankError as error:
             raise kopf.LoginError(error.message) from None
         scheme, _space, token = (config.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
-        return kopf.ConnectionInfo(
+        return _ConnectionInfo(
             server=config.host,
             ca_path=config.ssl_ca_cert,
             insecure=not config.verify_ssl,

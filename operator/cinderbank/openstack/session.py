@@ -57,6 +57,7 @@ from cinderbank.openstack.http import (
 )
 from cinderbank.runs.retry import BackoffCurve
 from cinderbank.text_files import decode_text
+from cinderbank.tls import install_tls
 
 MAX_CLOUDS_FILE_BYTES = 64 << 10
 
@@ -504,6 +505,9 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
         super().init_poolmanager(*args, **kwargs)
         install_address_filter(self.poolmanager)
+
+    def proxy_manager_for(self, proxy: str, **proxy_kwargs: Any) -> Any:
+        return install_tls(super().proxy_manager_for(proxy, **proxy_kwargs))
 
     def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
         try:

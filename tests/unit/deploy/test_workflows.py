@@ -23,7 +23,7 @@ def test_whatever_can_push_or_sign_waits_for_the_tests() -> None:
     [writing] = [job for jobs in JOBS.values() for job in jobs.values() if "write" in job["permissions"].values()]
     assert JOBS["release"][writing["needs"]]["uses"] == "./.github/workflows/test.yaml"
     wrapper = script(JOBS["test"]["test"], ".ci/run").split()[0]
-    assert "debian:12" in (ROOT / wrapper).read_text()
+    assert "-bookworm bash" in (ROOT / wrapper).read_text()
 
 
 def test_each_image_of_a_release_is_signed() -> None:

@@ -25,6 +25,7 @@ from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
+from cinderbank import tls
 from cinderbank.address_filter import install_address_filter
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
@@ -232,7 +233,7 @@ def create_pool(location: S3Location) -> urllib3.PoolManager:
     headers = None
     if proxy.user_and_password is not None:
         headers = urllib3.make_headers(proxy_basic_auth=proxy.user_and_password)
-    return urllib3.ProxyManager(proxy.url, proxy_headers=headers, **options)
+    return tls.install_tls(urllib3.ProxyManager(proxy.url, proxy_headers=headers, **options))
 
 
 def _tls_options(location: S3Location) -> dict[str, Any]:
@@ -256,7 +257,7 @@ def _private_tls_context(ca_file: str) -> ssl.SSLContext:
         authorities = read_pem(Path(ca_file))
     except OSError:
         raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}") from None
-    context = urllib3.util.create_urllib3_context()
+    context = tls.new_context()
     # OpenSSL gets a file, because from memory it skips the TRUSTED CERTIFICATE blocks of some systems' bundles.
     with secret_files({"ca.pem": authorities}) as folder:
         try:
@@ -272,7 +273,7 @@ def _private_tls_context(ca_file: str) -> ssl.SSLContext:
 def _system_tls_context() -> ssl.SSLContext:
     """Return a context that all connections share. Parsing the system's CAs costs far more than a handshake, and an
     operator with hundreds of banks opens a connection every second."""
-    return urllib3.util.create_urllib3_context()
+    return tls.new_context()
 
 
 @cache
