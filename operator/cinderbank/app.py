@@ -227,7 +227,10 @@ class Operator:
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
             *(_Observer(each.forget) for each in (errors, banks, copies, standbys)),
-            *(_Observer(each.forget) for each in self._runners),  # late: ending a job may fail
+            # Late, because ending a job may fail. Each costs a request, so only the kinds that can have such a job.
+            _Observer(context.transfers.forget),
+            _Observer(lambda key: context.checks.forget(key) if key.kind == BANK_CHECK else None),
+            _Observer(lambda key: context.collections.forget(key) if key.kind == BACKUP_BANK else None),
             _Observer(standby_restores.forget, standby_restores.see),
         ]
         self._namespaces = namespaces = ServedNamespaces(

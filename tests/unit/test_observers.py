@@ -90,7 +90,8 @@ def test_every_component_with_state_is_told_to_forget(build, monkeypatch):
     for each in {type(each) for each in stateful(build()) if hasattr(each, "forget")}:
         monkeypatch.setattr(each, "forget", spy(each.forget))
     operator = build()
-    operator._on_deleted(key_of(Cluster().add(VOLUME_BACKUP, "one", {})))
+    for kind in SPECS:
+        operator._on_deleted(key_of(Cluster().add(kind, "one", {})))
     left_out = sorted({type(each).__name__ for each in stateful(operator) if id(each) not in told})
     assert told and not left_out, f"add {left_out} to Operator._observers, or with a reason to NOT_OBSERVERS"
 

@@ -271,6 +271,24 @@ def test_the_runner_follows_from_the_setting_and_the_place(
     assert [type(jobs) for jobs in operator._runners] == [expected] * 3
 
 
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [("VolumeRestore", ["transfer"]), ("BankCheck", ["transfer", "check"]), ("BackupBank", ["transfer", "collection"])],
+)
+def test_a_deletion_looks_only_for_the_jobs_that_the_object_can_have(kind, expected, tmp_path, monkeypatch):
+    settings = load_settings({"CINDERBANK_JOB_RUNNER": "kubernetes", "CINDERBANK_LISTEN_PORT": "0"})
+    cluster, paths = Cluster(), []
+    monkeypatch.setattr(cluster, "get", paths.append)
+    operator = Operator(settings, cluster, tmp_path, threading.Event())
+    operator._probes._server.server_close()
+    for jobs in operator._runners:
+        jobs.close()
+
+    operator._on_deleted(Key(kind, "team", "one", "uid"))
+
+    assert [path.rpartition("/")[2] for path in paths if "/jobs/" in path] == [f"{each}-uid" for each in expected]
+
+
 def test_a_free_slot_is_kept_for_the_object_that_was_notified(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -97,7 +97,8 @@ def with_pvc(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserve
     if seen.request.claim is None:
         return seen
     target, pvcs, name = seen.request.claim, context.claims, seen.new_volume_name
-    pv = pvcs.find_persistent_volume(name) if name else None
+    is_never_created = seen.request.dry_run and seen.request.undoes is None  # an undo hands over an existing one
+    pv = pvcs.find_persistent_volume(name) if name and not is_never_created else None
     old = pvcs.find_persistent_volume(target.old_volume) if is_object_name(target.old_volume) else None
     if old is not None and not old.names_claim(seen.identity.namespace, target.name):
         old = None  # anybody can write any name into spec
