@@ -2,16 +2,17 @@
 
 import json
 import os
-import select
 import shlex
 import shutil
 import signal
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 
+import psutil
 import pytest
 
 from cinderbank import cli
@@ -183,10 +184,16 @@ def test_qemu_nbd_ends_with_a_killed_import(bank):
 
         stack.callback(command.kill)
         until(lambda: is_read() or command.poll(), 120, "the import reads its bank file")
-        [child] = Path(f"/proc/{command.pid}/task/{command.pid}/children").read_text().split()
-        stack.callback(os.close, server := os.pidfd_open(int(child)))
+        [server] = psutil.Process(command.pid).children()
         command.send_signal(signal.SIGKILL)
-        assert select.select([server], [], [], 120)[0]
+        until(partial(has_ended, server), 120, "qemu-nbd ends")
+
+
+def has_ended(process):
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
 
 
 @contextmanager
