@@ -2,7 +2,8 @@
 
 import sys
 import time
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
@@ -17,13 +18,14 @@ from cinderbank.cli.object_lookup import names_of, needs_attention
 from cinderbank.cli.option_types import BankNameOptions, ConfirmOptions, OutputOptions
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.restore.confirm import confirm
-from cinderbank.client.advice import find_problems
+from cinderbank.client.advice import find_problems, has_failed
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import KINDS, Cluster, split_kind_name, title
 from cinderbank.client.deletion import DeletionPlan, PendingDeletion, namespace_of, plan_deletion
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
+from cinderbank.lineage import origin_volume_id
 
 DEFAULT_TIMEOUT_SECONDS = 300.0
 
@@ -175,7 +177,30 @@ def _find_backups(cluster: Cluster, given: str, arguments: DeleteOptions) -> lis
     found = {key: raw for key, raw in found.items() if key[0] not in point_in_time} or found
     if len(banks := sorted({bank for bank, _ in found})) > 1:
         raise InvalidSpec(f"several banks have backups of {given!r}; choose one with --bank: {', '.join(banks)}")
+    _require_one_lineage(given, found.values())
     return list(found.values())
+
+
+def _require_one_lineage(given: str, backups: Iterable[Raw]) -> None:
+    """Raise InvalidSpec if these backups are of unrelated volumes, such as a deleted PVC and a new one of its name. A
+    volume that a restore or a rollback has created continues the one that was backed up."""
+    origins: dict[str, str] = {}
+    for raw in backups:
+        if raw["kind"] == VOLUME_BACKUP:
+            # A running backup counts too, because its deletion cancels it. A failed one has no data.
+            if (source := VolumeBackup(raw).status.source) and not has_failed(raw):
+                origins.setdefault(source.id, origin_volume_id(source.id, source.metadata))
+        elif point := backup_of(raw):
+            origins.setdefault(point.volume_id, point.origin)
+    lineages: dict[str, list[str]] = defaultdict(list)
+    for volume_id, origin in sorted(origins.items()):
+        lineages[origin].append(volume_id)
+    if len(lineages) > 1:
+        choices = ", or ".join(" ".join(volume_ids) for volume_ids in lineages.values())
+        raise InvalidSpec(
+            f"{given!r} has been the name of unrelated volumes, so nothing was deleted. Replace the name with the"
+            f" volume IDs that you mean: {choices}. With --dry-run, the command lists their backups"
+        )
 
 
 def _report(
