@@ -46,14 +46,15 @@ def recent_without_owner(backups: Iterable[Backup], now: datetime) -> list[Backu
 
 def prune_refusals(backups: Sequence[Backup], pruner: PruneContext) -> dict[str, str]:
     """Return, by backup ID, why a backup must not be pruned, as the end of a sentence that begins with "N backups".
-    `backups` are all of one site. Raises InvalidSpec if it is not clear which of several projects is meant."""
+    `backups` are all of one site. Raises InvalidSpec if some belong to a project, and the caller's is not known."""
     projects = projects_of(backups)
-    if not pruner.project and (len(projects) > 1 or _has_older_writer(backups, pruner.now)):
+    if projects and not pruner.project:
+        # Even a single project may be another one: all projects of a cloud get the same site name by default.
         raise InvalidSpec(
-            f"this site has backups of several projects, such as {', '.join(sorted(projects)[:5])}, and each prunes"
-            " only its own. Source the openrc of your project, or use --os-cloud; nothing was deleted"
+            f"this site has backups of project {', '.join(sorted(projects)[:5])}, and each project prunes only its"
+            " own. Source the openrc of your project, or use --os-cloud; nothing was deleted"
         )
-    own = pruner.project or next(iter(projects), "")
+    own = pruner.project
     active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
     other_writer = pruner.other_operator or _describe_other_project(backups, active, pruner)
 
@@ -75,12 +76,6 @@ def prune_refusals(backups: Sequence[Backup], pruner: PruneContext) -> dict[str,
     # An unreadable backup is never deleted, but it keeps the older backups of its volume.
     found = ((each.key.backup_id, refusal(each)) for each in backups if not each.unreadable)
     return {backup_id: reason for backup_id, reason in found if reason}
-
-
-def _has_older_writer(backups: Sequence[Backup], now: datetime) -> bool:
-    """Return True if a recent backup records no owner although an earlier one records its project."""
-    first = min((it.key.backup_id for it in backups if creator_from_tags(it.tags).project), default=None)
-    return first is not None and any(it.key.backup_id > first for it in recent_without_owner(backups, now))
 
 
 def _operator_refusal(namespace: str, pruner: PruneContext) -> str:

@@ -16,6 +16,7 @@ from cinderbank.facts import BackupSelector, VolumeId
 from cinderbank.lineage import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.policy.retention import (
     MIN_DELETES_PER_RUN,
+    MIN_UNSCHEDULED_LIFETIME,
     RetentionReason,
     RetentionRules,
     RetentionVerdict,
@@ -36,7 +37,8 @@ def retention_verdicts(
     rules = replace(retention, now=now)
     usable = [each for each in backups if _state_of(each, now) is ChildState.GOOD]
     scheduled = [each for each in usable if not _is_unscheduled(each)]
-    needed = dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
+    needed = dict.fromkeys(_in_recent_runs_of_cli(usable, now), RetentionReason.RECENT)
+    needed |= dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_in_newest_complete_runs(scheduled), RetentionReason.WHOLE_SET)
     if may_be_stale:
         needed |= dict.fromkeys(_in_runs_with_unlisted_members(usable, now), RetentionReason.WHOLE_SET)
@@ -56,6 +58,14 @@ def _is_unscheduled(backup: Backup) -> bool:
     # With a backupName in the template and without a set, only this tag shows the policy's run.
     run_time = backup.tags.get(lineage.RUN_TAG, "").partition("-")[0]
     return bool(run_time) and lineage.is_unscheduled_run(backup.tags, run_time)
+
+
+def _in_recent_runs_of_cli(usable: Sequence[Backup], now: datetime) -> list[str]:
+    """Return the backups that `cinderbank backup` has just made without Kubernetes. Nothing shows which of them a person
+    has asked for, so all get the lifetime of an unscheduled one. A run ages as a whole, so that no set is torn apart."""
+    of_cli = [each for each in usable if lineage.PROJECT_TAG in each.tags]
+    recent_runs = {_run_id(each) for each in of_cli if now - each.at <= MIN_UNSCHEDULED_LIFETIME}
+    return [each.backup_id for each in of_cli if _run_id(each) in recent_runs]
 
 
 def _needs_at_most_its_server(backup: Backup) -> bool:

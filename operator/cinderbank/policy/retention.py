@@ -56,6 +56,7 @@ class RetentionReason(StrEnum):
     YEARLY = "Yearly"
     WITHIN = "Within"
     UNSCHEDULED = "Unscheduled"
+    RECENT = "Recent"
     CLUSTER_RULES = "ClusterRules"
     ADOPTED = "Adopted"
     NOT_OWNER = "NotOwner"

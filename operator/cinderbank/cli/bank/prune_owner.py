@@ -60,7 +60,7 @@ def _with_project(pruner: PruneContext, arguments: PrunerOptions, *, needs_volum
     except InvalidSpec:
         if arguments.clouds_file or arguments.os_cloud or os.environ.get("OS_AUTH_URL") or os.environ.get("OS_CLOUD"):
             raise
-        return pruner  # a project that has the site to itself needs no credentials
+        return pruner  # `prune_refusals` stops if any backup records a project
     with open_connection(cloud) as connection:
         volumes = {each.id for each in OpenStackCinder(connection).volumes()} if needs_volumes else None
         return replace(pruner, project=connection.session.get_project_id() or "", volumes=volumes)

@@ -233,7 +233,8 @@ def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
         command(f"{ALL} --exclude web-root", 1)
     nova.rule = refuse_to_list
     singles = night(0, 1)
-    command("bank prune --keep-last 1 --yes")
+    with time_machine.travel(time.time() + 3 * DAY):
+        command("bank prune --keep-last 1 --yes")
     kept = {each["backupID"] for each in stored()}
     assert kept == {whole["web-0"], whole["web-root"], *singles.values()}
     nova.rule = lambda request: None

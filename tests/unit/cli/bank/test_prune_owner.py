@@ -54,7 +54,7 @@ def test_a_backup_records_its_project(run):
 
 @pytest.mark.parametrize("adopt", ["", "--adopt"])
 def test_the_backups_of_an_active_project_stay(made, run, s3, adopt):
-    ours, theirs = made([3, 2], tags=OURS), made([7 * 24, 6 * 24], THEIRS, OTHER)
+    ours, theirs = made([51, 50], tags=OURS), made([7 * 24, 6 * 24], THEIRS, OTHER)
     assert f"2 backups belong to project {'2' * 32}" in run(f"{PRUNE} {adopt}").err
     assert left(s3) == {ours[1], *theirs}
 
@@ -66,21 +66,19 @@ def test_those_of_a_project_that_has_stopped_need_adopt(made, run, s3):
     assert left(s3) == {theirs[1]}
 
 
-def test_without_credentials_only_a_site_of_one_project_is_pruned(made, run, s3, tmp_path):
+def test_without_credentials_no_project_is_assumed(made, run, s3, tmp_path):
     (tmp_path / "clouds.yaml").rename(tmp_path / "mine.yaml")
-    ours = made([4, 3], tags=OURS)
-    run(PRUNE)
-    assert left(s3) == {ours[1]}
-    ours, theirs = made([2], tags=OURS), made([3, 2], THEIRS, OTHER)
-    assert "several projects" in run(PRUNE, 64).err and len(left(s3)) == 4
+    theirs = made([73, 72], THEIRS, OTHER)
+    assert "openrc" in run(PRUNE, 64).err and left(s3) == {*theirs}
+    ours = made([73, 72], tags=OURS)
     run(f"{PRUNE} --clouds-file mine.yaml")
-    assert left(s3) == {*ours, *theirs}
+    assert left(s3) == {ours[1], *theirs}
 
 
-def test_without_credentials_a_project_that_has_not_upgraded_is_noticed(made, run, s3, tmp_path):
-    (tmp_path / "clouds.yaml").unlink()
-    ids = [*made([5, 4], THEIRS, OTHER), *made([1])]
-    assert "several projects" in run(PRUNE, 64).err and left(s3) == {*ids}
+def test_a_backup_of_the_cli_stays_for_48_hours(made, run, s3):
+    _, *recent = made([49, 47, 2, 1], tags=OURS)
+    assert run(PRUNE).out.count("Recent") == 2
+    assert left(s3) == {*recent}
 
 
 def test_nothing_is_deleted_when_the_login_fails(made, run, s3, cloud):
@@ -120,7 +118,7 @@ def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_a
 
 
 def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):
-    for day in (2, 1):
+    for day in (4, 3):
         newest = made(range(day * 24, day * 24 - 24, -1), tags=OURS)[-1]
         run(PRUNE)
         assert left(s3) == {newest}
