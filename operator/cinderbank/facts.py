@@ -115,6 +115,8 @@ class SnapshotFacts:
     volume_id: VolumeId
     size_gib: int
     created_at: datetime | None = None
+    updated_at: str = field(default="", compare=False)
+    """Cinder's timestamp, verbatim. It changes with the snapshot's status."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -233,3 +233,14 @@ def test_the_old_volume_may_be_used_during_a_backup():
     after("CreateVolume", simulation)
     parent.status = "in-use"
     assert outcome_of(simulation).phase is Phase.COMPLETED
+
+
+@pytest.mark.parametrize("transport", ["Device", "Glance"])
+@pytest.mark.parametrize("kind", PARENTS)
+def test_a_backup_is_not_committed_after_a_refused_deletion_of_the_parent(kind, transport):
+    simulation, parent = backup_with_parent(kind, transport)
+    after("CreateVolume", simulation)
+    parent.status = "deleting"  # Cinder flattens the source, and no reconciliation sees this status
+    parent.status = "available"
+    outcome = outcome_of(simulation)
+    assert outcome.reason == "VolumeFailed" and parent.id in outcome.message

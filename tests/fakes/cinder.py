@@ -56,9 +56,8 @@ class FakeCinder:
         volume = self.cloud.volumes.get(volume_id)
         return None if volume is None or volume.project != self.project else volume.facts()
 
-    def volume_status(self, volume_id: VolumeId) -> str | None:
-        volume = self.find_volume(volume_id)
-        return None if volume is None else volume.status
+    def find_parent_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
+        return self.find_volume(volume_id)
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         self._faults.read("volumes_named")

@@ -104,8 +104,20 @@ class Snapshot:
     next: list[tuple[datetime, str]] = field(default_factory=list)
     encryption: VolumeEncryption | None = None
 
+    changes = 0  # the stored runs of earlier releases lack it
+
+    def __setattr__(self, name, value):
+        """Counts the changes that Cinder's updated_at shows."""
+        own = vars(self)
+        if name in ("status", "name") and own.get(name) != value:
+            own["changes"] = self.changes + 1
+        own[name] = value
+
     def facts(self) -> SnapshotFacts:
-        return SnapshotFacts(self.id, self.name, self.status, self.volume_id, self.size_gib, self.created_at)
+        updated_at = f"change {self.changes}"
+        return SnapshotFacts(
+            self.id, self.name, self.status, self.volume_id, self.size_gib, self.created_at, updated_at
+        )
 
 
 @dataclass

@@ -5,6 +5,7 @@ volume. Cinder flattens the volume to delete its parent. An open clone of the vo
 (ADR 58). A job of the Ceph transport detects that itself. A hypervisor or cinder-volume does not.
 
 So a backup creates its temporary volume after such a deletion, and is not committed if one has begun or ended since.
+Cinder can also refuse the deletion after the flattening, which only the parent's `updated_at` shows afterwards.
 Cinder does not show whether a backend is Ceph, so this applies to all.
 """
 
@@ -23,6 +24,8 @@ from cinderbank.runs.steps import ReconcileContext, Wait
 from cinderbank.runs.transport.traits import traits_of
 from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
+_AS_OF = " as of "
+
 
 def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the source's parent before the first temporary volume, when it is also recorded, and before the commit."""
@@ -32,7 +35,7 @@ def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupOb
     # A later attempt may reuse what the first one has read, so the record never changes after the first request.
     if intents.find(o.memory, intents.VOLUME) is None:
         parent = _find_parent(source, context.cinder)
-        return replace(o, source_parent=parent, memory=replace(o.memory, source_parent=_describe(parent)))
+        return replace(o, source_parent=parent, memory=replace(o.memory, source_parent=_record(parent)))
     if o.memory.source_parent and o.bank is not None and o.bank.manifest:
         return replace(o, source_parent=_find_parent(source, context.cinder))
     return o
@@ -42,11 +45,18 @@ def _find_parent(source: VolumeFacts, cinder: Cinder) -> SourceParent | None:
     if source.snapshot_id is None:
         return None
     if snapshot := cinder.find_parent_snapshot(source):
-        return SourceParent("snapshot", snapshot.id, snapshot.status, intents.is_delta_snapshot_name(snapshot.name))
+        is_temporary = intents.is_delta_snapshot_name(snapshot.name)
+        return SourceParent("snapshot", snapshot.id, snapshot.status, snapshot.updated_at, is_temporary)
     volume_id = source.metadata.get(intents.PARENT_TAG)
-    if volume_id and (status := cinder.volume_status(VolumeId(volume_id))):
-        return SourceParent("volume", volume_id, status)
+    if volume_id and (volume := cinder.find_parent_volume(VolumeId(volume_id))):
+        return SourceParent("volume", volume_id, volume.status, volume.updated_at)
     return None
+
+
+def _record(parent: SourceParent | None) -> str | None:
+    if parent is None or not parent.updated_at:
+        return _describe(parent)
+    return f"{_describe(parent)}{_AS_OF}{parent.updated_at}"
 
 
 def _describe(parent: SourceParent | None) -> str | None:
@@ -85,11 +95,24 @@ def wait_for_flattening(o: BackupObserved) -> Wait | None:
 
 def require_same_parent(o: BackupObserved) -> None:
     """Raise if Cinder may have flattened the source since the backup requested its temporary volume."""
-    before = o.memory.source_parent
-    if before is not None and before != _describe(o.source_parent):
-        raise ResourceFailed(
-            f"volume {required(o.memory.source).id} was created from {before}, whose deletion began or ended during"
-            " this backup. On Ceph, the temporary volume can then read zeros, so the backup is not committed. The"
-            " volume itself is not affected; create a new VolumeBackup",
-            reason="VolumeFailed",
-        )
+    if o.memory.source_parent is None:
+        return
+    before, _, updated_at = o.memory.source_parent.partition(_AS_OF)
+    if before != _describe(o.source_parent):
+        event = "whose deletion began or ended"
+    elif _may_have_survived_deletion(required(o.source_parent), updated_at):
+        event = "which has changed, as by a deletion that Cinder refused"
+    else:
+        return
+    raise ResourceFailed(
+        f"volume {required(o.memory.source).id} was created from {before}, {event} during this backup. On Ceph, the"
+        " temporary volume can then read zeros, so the backup is not committed. The volume itself is not affected;"
+        " create a new VolumeBackup",
+        reason="VolumeFailed",
+    )
+
+
+def _may_have_survived_deletion(parent: SourceParent, recorded_updated_at: str) -> bool:
+    """A refused deletion leaves the parent `available`. Any other status explains the change, such as the attachment of
+    an old volume. Version 0.6.0 recorded no time."""
+    return bool(recorded_updated_at) and parent.status == "available" and parent.updated_at != recorded_updated_at

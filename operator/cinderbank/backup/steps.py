@@ -130,6 +130,7 @@ class SourceParent:
     kind: Literal["snapshot", "volume"]
     id: str
     status: str
+    updated_at: str
     is_temporary: bool = False
     """True for the snapshot of a delta restore."""
 

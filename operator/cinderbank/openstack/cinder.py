@@ -81,9 +81,8 @@ class OpenStackCinder:
     def find_parent_snapshot(self, volume: VolumeFacts) -> SnapshotFacts | None:
         return None if volume.snapshot_id is None else self.find_snapshot(volume.snapshot_id)
 
-    def volume_status(self, volume_id: VolumeId) -> str | None:
-        volume = self.find_volume(volume_id)
-        return None if volume is None else volume.status
+    def find_parent_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
+        return self.find_volume(volume_id)
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         found = self._list_volumes({"name": name}, Call("list", f"volumes named {name!r}"))
@@ -475,6 +474,7 @@ def read_snapshot(content: object, call: Call) -> SnapshotFacts:
         volume_id=VolumeId(body.id("volume_id")),
         size_gib=body.needed_number("size"),
         created_at=body.time("created_at"),
+        updated_at=body.text("updated_at"),
     )
 
 

@@ -47,8 +47,9 @@ class Cinder(Protocol):
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         """Return the volume, or None if this project has no volume with that id (404)."""
 
-    def volume_status(self, volume_id: VolumeId) -> str | None:
-        """Return the status of a volume of this project, or None. Unlike `find_volume`, it ignores who owns it."""
+    def find_parent_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
+        """Return a volume of this project, or None. Unlike `find_volume`, it ignores who owns that, so the result only
+        serves to notice its deletion."""
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         """Return all volumes of this project with exactly this name."""

@@ -86,7 +86,7 @@ class TestReads:
 
     def test_what_is_not_there_is_none(self, site: Site) -> None:
         assert site.cinder.find_volume(VolumeId(nobody())) is None
-        assert site.cinder.volume_status(VolumeId(nobody())) is None
+        assert site.cinder.find_parent_volume(VolumeId(nobody())) is None
         assert site.cinder.find_snapshot(SnapshotId(nobody())) is None
 
     def test_names_are_exact(self, site: Site, source: VolumeFacts) -> None:
@@ -162,7 +162,7 @@ class TestVolumeFromSnapshot:
         assert facts.snapshot_id == snapshot.id
         assert facts.size_gib == snapshot.size_gib
         assert facts.description == "of a snapshot"
-        assert site.cinder.volume_status(made.id) == "available"
+        assert site.cinder.find_parent_volume(made.id).status == "available"
         assert facts.metadata[TAG] == tag
         assert [it.id for it in site.cinder.volumes_tagged(TAG, tag)] == [made.id]
         site.cinder.delete_volume(made.id)

@@ -119,9 +119,9 @@ class NamespaceVolumes:
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         return next(iter(self._select_own(filter(None, [self.cinder.find_volume(volume_id)]), is_fresh=True)), None)
 
-    def volume_status(self, volume_id: VolumeId) -> str | None:
+    def find_parent_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         """Answer for a foreign volume too: a team's old volume loses its PersistentVolume while Cinder deletes it."""
-        return self.cinder.volume_status(volume_id)
+        return self.cinder.find_parent_volume(volume_id)
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         return self._select_own(self.cinder.volumes_named(name), is_fresh=True)

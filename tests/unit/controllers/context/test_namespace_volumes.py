@@ -92,7 +92,7 @@ def test_the_owner_is_read_again_before_a_change(change):
 def test_the_deletion_of_an_old_volume_is_visible_after_its_persistent_volume_has_gone():
     volumes = project(tag="")
     volumes.cinder.delete_volume("v")
-    assert volumes.find_volume("v") is None and volumes.volume_status("v") == "deleting"
+    assert volumes.find_volume("v") is None and volumes.find_parent_volume("v").status == "deleting"
 
 
 def test_a_full_resource_quota_does_not_hinder_the_extension_of_a_temporary_volume():
@@ -104,7 +104,7 @@ def test_a_full_resource_quota_does_not_hinder_the_extension_of_a_temporary_volu
     volumes.cinder.add_metadata("v", {BACKUP_TAG: "1"})
     volumes.find_volume("v")
     volumes.extend_volume("v", 2)
-    assert volumes.volume_status("v") == "extending"
+    assert volumes.find_parent_volume("v").status == "extending"
 
 
 def test_a_backup_notices_the_deletion_of_the_teams_own_snapshot_from_which_its_volume_was_created():
