@@ -10,6 +10,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.findings import is_unreachable
 from cinderbank.errors import CinderbankError, Conflict, Forbidden
 from cinderbank.kube.paths import namespace_path, secret_path
+from cinderbank.velero import with_exclusion
 
 SecretData = dict[str, dict[str, bytes]]
 """The entries to write, by the name of their Secret. An entry with an empty value is removed."""
@@ -46,7 +47,9 @@ def write_secret(cluster: Cluster, name: str, entries: Mapping[str, bytes]) -> L
     changed = {key: value for key, value in entries.items() if value != (stored or {}).get(key, b"")}
     body = {"data": {key: base64.b64encode(value).decode() or None for key, value in changed.items()}}
     if stored is None:
-        cluster.api.create(f"{namespace_path(cluster.namespace)}/secrets", {**body, "metadata": {"name": name}})
+        # Only a new Secret gets the label: Velero may have the only other copy of a key in an existing one.
+        metadata = {"name": name, "labels": with_exclusion({})}
+        cluster.api.create(f"{namespace_path(cluster.namespace)}/secrets", {**body, "metadata": metadata})
         return "Created"
     if changed:
         cluster.api.merge_patch(secret_path(cluster.namespace, name), body)

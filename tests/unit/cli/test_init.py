@@ -225,3 +225,11 @@ def test_doctor_fails_for_a_refused_key_before_the_operator_has_noticed(site, st
     cli.main(["doctor", "-o", "json"])
     findings = json.loads(site.capsys.readouterr().out)["findings"]
     assert [each["level"] for each in findings if each["topic"] == "S3 keys"] == [level]
+
+
+def test_the_new_secrets_stay_out_of_veleros_backups(site):
+    site.runs("bank key generate bank.key")
+    site.inits("--key-file bank.key")
+    secrets = [raw["metadata"] for path, raw in site.kube.objects.items() if "/secrets/" in path]
+    excluded = {each["name"] for each in secrets if each.get("labels") == {"velero.io/exclude-from-backup": "true"}}
+    assert excluded == {"openstack", "main-s3", "main-key"}
