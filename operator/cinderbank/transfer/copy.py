@@ -24,6 +24,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import SessionIntent
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.damage_reports import report_outdated_copies
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.bank.store.parallel import run_in_background
@@ -50,6 +51,7 @@ def run_copy(
     limits: TransferLimits | None = None,
 ) -> Manifest:
     """Write and commit the copy, and return its manifest. An existing copy is compared and checked for lost chunks.
+    The copy of an outdated backup is reported as outdated too.
 
     Idempotent. The hash of every chunk is checked before it is stored, and only a complete copy is committed. Raises
     InvalidSpec (CopyToItself, CopySiteMismatch, CopyWouldBePlain), Forbidden (BankReadOnly), SourceGone
@@ -69,7 +71,10 @@ def run_copy(
             require_plain_allowed(reader.manifest, target, allow_plain=transfer.allow_plain)
         copy = _CopyAttempt(transfer, source.open().bank_id, target, reader, keys, meter, limits)
         with send_copy_heartbeats(source, target, transfer, reader_uid):
-            return copy.run()
+            manifest = copy.run()
+    copy_ids = {transfer.backup_id: [transfer.copy_id]}
+    report_outdated_copies(source.store, target.store, transfer.site, lambda it: copy_ids.get(it, ()), target.now())
+    return manifest
 
 
 @dataclass(frozen=True)

@@ -423,7 +423,7 @@ class BackupAttempt:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
         self._reporting = ExitStack()
         """Writes the damage that the read-back has not reported yet, when it is closed."""
-        self._read_back = self._begin_read_back(bank) if original is None else None
+        self._read_back = self._begin_read_back(bank, is_copy=original is not None)
         self._base_chunks = iter(()) if self.base is None else self.base.lent(self._read_back)
         self._next_base_index = 0
         """The number of the next chunk that `_base_chunks` yields."""
@@ -431,9 +431,11 @@ class BackupAttempt:
         self._store, self.bank, self.meter = store, bank, meter
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 
-    def _begin_read_back(self, bank: StoredBank) -> ReadBack | None:
+    def _begin_read_back(self, bank: StoredBank, *, is_copy: bool) -> ReadBack | None:
         if self.base is None or bank.read_back_period is None:
             return None
+        if is_copy and self.base.manifest.description.snapshot_at > self._description.snapshot_at:
+            return None  # a backlog is copied newest first, and the newest copy has read what was due
         base = BackupReader(bank.store.with_short_retries(), self._description.site, self.base.manifest, bank.keys)
         # The application is stopped until a move has ended, so its final backup leaves what is due to a later one.
         is_postponed = MOVED_TO_TAG in self._description.tags

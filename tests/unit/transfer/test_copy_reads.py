@@ -11,6 +11,7 @@ from cinderbank.bank.format.chunk import EnvelopeKind, Header
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import dump
+from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.bank.verify.check import CheckPlan, Level
 from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.facts import BackupId
@@ -202,3 +203,29 @@ def test_an_interrupted_copy_downloads_only_the_rest():
     target.store.before_request = lambda count, verb, key: None
     assert copy(source, target, BACKUPS[0]) == set(range(30, CHUNKS))
     assert copy(source, target, night(source, 1, 3)) == {3}
+
+
+@pytest.mark.parametrize("keys", [(1, 2), (0, 0)], ids=str)
+def test_copies_read_back_what_they_reuse_and_store_a_corrupt_chunk_again(keys):
+    source, target = copied_once(*keys)
+    name = min(key for key in target.store.objects if "/chunks/" in key)
+    body = target.store.objects[name]
+    target.store.objects[name] = body[:-1] + bytes([body[-1] ^ 1])
+    for week in range(1, 6):
+        source.snapshot_at = NOW + timedelta(weeks=week)
+        backup_id = night(source, week)
+        transfer = CopyTransfer(SITE, backup_id, backup_id, len(source.content), allow_plain=True)
+        run_copy(transfer, source.bank(), target.bank(), ProgressMeter(len(source.content), lambda _: None))
+    assert read_backup(target.store, backup_id, target.bank().keys) == source.content
+    assert known_damage(target.store).has_backup(SITE, BACKUPS[0])
+
+
+def test_the_copy_of_an_earlier_backup_reads_nothing_back():
+    source, target = bank(1, random.Random(0).randbytes(CHUNKS * CHUNK)), bank(2)
+    earlier = night(source, 0)
+    source.snapshot_at = NOW + timedelta(days=10)
+    copy(source, target, night(source, 1))
+    target.store.requests.clear()
+    transfer = CopyTransfer(SITE, earlier, earlier, len(source.content), allow_plain=True)
+    run_copy(transfer, source.bank(), target.bank(), ProgressMeter(len(source.content), lambda _: None))
+    assert len(fetched(target, EnvelopeKind.BY_KEY)) == 1, "only the header that names the data key"

@@ -259,6 +259,35 @@ def report_outdated(
     put_new_report(store, here, DamageReport(now, OUTDATED, damage))
 
 
+def report_outdated_copies(
+    source: ObjectStore,
+    target: ObjectStore,
+    here: str,
+    copies_of: Callable[[BackupId], Iterable[BackupId]],
+    now: datetime,
+) -> None:
+    """Report in `target` the copies of those backups of the site `here` that are outdated in `source`. `copies_of`
+    gives the IDs of a backup's committed copies. Idempotent."""
+    originals = _outdated_backups(source, here)
+    if not originals:
+        return
+    copies = Damage()
+    for original, volume_id in originals.backups.items():
+        for copy_id in copies_of(original.backup_id):
+            copies.backups[SessionRef(here, copy_id)] = volume_id
+    for piece in split_damage(copies.minus(_outdated_backups(target, here))):
+        put_new_report(target, here, DamageReport(now, OUTDATED, piece))
+
+
+def _outdated_backups(store: ObjectStore, site: str) -> Damage:
+    """Skips unreadable reports, which a BankCheck reports."""
+    outdated = Damage()
+    for _, report in read_reports(store):
+        if not isinstance(report, CinderbankError) and report.level == OUTDATED:
+            outdated.add_all(report.damage.of(lambda each: each.site == site))
+    return outdated
+
+
 def put_new_report(store: ObjectStore, here: str, report: DamageReport) -> str:
     """Write a report under a new key of the site `here`, and return that key."""
     key = layout.scrub(here, layout.ulid(uuid4().int))

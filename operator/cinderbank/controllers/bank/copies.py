@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
@@ -108,9 +108,27 @@ def compare_banks(
 
 
 def _damaged_backup_ids(store: ObjectStore, site: str) -> set[BackupId]:
-    """Return the backups of a site that are known to be damaged. A damaged copy is made again under its next id."""
-    damage = damage_reports.known_damage(store, here=site, skips_unreadable=True)
-    return {each.backup_id for each in damage.backups if each.site == site}
+    """Return the backups of a site that are known to be damaged. A damaged copy is made again under its next id. An
+    outdated one is not among them, because another copy would have the same data."""
+    damaged: set[BackupId] = set()
+    for _, report in damage_reports.read_reports(store, site):
+        if not isinstance(report, CinderbankError) and report.level != damage_reports.OUTDATED:
+            damaged.update(each.backup_id for each in report.damage.backups if each.site == site)
+    return damaged
+
+
+def _report_outdated_copies(source: StoredBank, target: StoredBank) -> None:
+    """A backup is usually found to be outdated long after it was copied."""
+    source_store, target_store = source.within(MAX_SCAN_SECONDS), target.within(MAX_SCAN_SECONDS)
+
+    @cache
+    def committed() -> set[BackupId]:
+        return {key.backup_id for key in _list_backups(target_store, source.site, (COMMIT_OK,))}
+
+    def copies_of(backup_id: BackupId) -> set[BackupId]:
+        return committed().intersection(copy_ids(backup_id))
+
+    damage_reports.report_outdated_copies(source_store, target_store, source.site, copies_of, target.now())
 
 
 def _list_backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[CommitKey]:
@@ -237,6 +255,7 @@ class _CopyProgress:
 
     def compare(self, pair: _BankPair, now: datetime) -> None:
         may_delete = self.may_delete(pair, now)
+        _report_outdated_copies(pair.source, pair.target)
         self.missing, self.expired = compare_banks(
             pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain, expected=pair.expected()
         )

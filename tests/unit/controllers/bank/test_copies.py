@@ -13,7 +13,7 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
-from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.controllers.bank.copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
@@ -539,6 +539,22 @@ def test_a_copy_that_was_found_damaged_is_made_again() -> None:
     house.settle()
     first, second = (house.banks.bank_b().find_chunks(SITE, each.copy_id) for each in house.started)
     assert (first.is_whole, second.is_whole) == (False, True)
+
+
+@pytest.mark.parametrize("is_copied_first", [True, False])
+def test_the_copy_of_an_outdated_backup_is_marked_once_and_not_made_again(is_copied_first: bool) -> None:
+    house = House(OLD, NEW)
+    if is_copied_first:
+        house.settle()
+    damage_reports.report_outdated(house.banks.source, SITE, VOLUME, [OLD], house.clock.now())
+    if not is_copied_first:
+        house.settle()
+        assert [each.backup_id for each in damage_reports.damaged_keys(house.banks.target, "site-b")] == [OLD]
+    for _ in range(2):
+        house.restart()
+        house.settle()
+    assert [each.backup_id for each in damage_reports.damaged_keys(house.banks.target, "site-b")] == [OLD]
+    assert len(house.started) == 2
 
 
 def test_the_status_says_why_the_pod_of_a_copy_does_not_start() -> None:
