@@ -200,13 +200,15 @@ def loop_device(file, *options):
         subprocess.run(["losetup", "--detach", device], check=True)
 
 
-def test_a_block_device_is_imported_with_a_warning_if_it_is_in_use(bank):
+def test_a_block_device_is_imported_with_exit_code_1_if_it_is_in_use(bank):
     with loop_device("raw") as device:
         bank(f"import {device} --name web")
         assert "in use" not in bank.err
         assert_equal(bank)
         with open(os.open(device, os.O_RDONLY | os.O_EXCL)):  # as a mount holds it
-            bank(f"import {device} --name web")
+            assert "--allow-incomplete" in bank(f"import {device} --name web", 1)
+            assert_equal(bank)
+            bank(f"import {device} --name web --allow-incomplete")
         assert "mounted or in use" in bank.err
 
 

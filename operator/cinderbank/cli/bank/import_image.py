@@ -129,7 +129,7 @@ def import_image(arguments: ImportOptions) -> int:
     raw need qemu-img and qemu-nbd. See docs/import.md.
 
     The exit code is 1 if the disk was stored, but may be incomplete: a partition ends
-    beyond it, it is one part of a split disk, or it has a snapshot.
+    beyond it, it is one part of a split disk, it has a snapshot, or it is mounted.
 
     Examples:
       cinderbank bank import disk.img --name web --bank ./backups
@@ -180,7 +180,7 @@ def _exit_code(disk: LocalDisk) -> int:
         return OK
     formats.say(
         "This may not be the whole, current disk, so its backup may lack data. If the warning does not apply, or you"
-        " want only this part, add --allow-incomplete."
+        " accept that, add --allow-incomplete."
     )
     return FAILED
 

@@ -72,7 +72,9 @@ def open_disk(
             raise InvalidSpec(
                 f"--size is {stated_bytes} bytes, but {name} has {disk.size_bytes}; leave it out for a file"
             )
-        yield disk._replace(is_in_use=is_in_use)
+        # A mounted file system has data in memory, and may write while it is read.
+        is_incomplete = disk.is_incomplete or (is_in_use and not allows_incomplete)
+        yield disk._replace(is_in_use=is_in_use, is_incomplete=is_incomplete)
 
 
 def _hold_exclusively(stack: ExitStack, path: str) -> bool:
