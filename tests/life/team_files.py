@@ -173,6 +173,22 @@ def _replace_workload(site, collection=None, body=None):
     site.before = site.inventory()
 
 
+def a_fifo_that_is_left_out_fails_the_command_until_it_is_accepted(site):
+    mount_files = site._mount
+
+    def mount_with_fifo(mount, pod):
+        options = mount_files(mount, pod)
+        if not (mount / "docs/pipe").exists():
+            os.mkfifo(mount / "docs/pipe")
+        return options
+
+    site._mount = mount_with_fifo
+    for options, code in (("", 1), ("--allow-incomplete", 0)):
+        target = Path(tempfile.mkdtemp(dir=site.folder))
+        done = site.runs(f"files get --pvc data /docs --to {target} {options}", code)
+        assert "docs/pipe" in done.text and (target / "docs/copy").read_text() == "today"
+
+
 def a_team_gets_yesterdays_file_and_directory_as_the_user_of_its_workload(site):
     target = site.folder / "found"
     done = site.runs(f"files get --pvc data /report /docs --as-of 2h --to {target}")

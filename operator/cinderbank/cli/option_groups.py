@@ -57,6 +57,7 @@ COMMAND_GROUPS = {
         "Whole cluster": "--cluster --namespace-selector --now",
         "After a failover": "--failover-from --all-namespaces",
     },
+    "files get": {"Destination": "--to --tar --allow-incomplete"},
     "bank check": {"Which backups": "--site --volume --since --until --bucket-time"},
     "bank import": {
         "Input": "--format --size --allow-incomplete",

@@ -10,7 +10,7 @@ from pathlib import Path
 from posixpath import basename, dirname, join
 
 from cinderbank.cli.command import OUTPUT, Option, options
-from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.files.opening import open_files
 from cinderbank.cli.files.options import SOURCE, SourceOptions, source_and_paths
 from cinderbank.cli.output import formats
@@ -28,6 +28,7 @@ MAX_REPORTED_SKIPS = 20
 class FilesGetOptions(SourceOptions):
     to: str
     tar: str | None
+    allow_incomplete: bool
 
 
 @options(
@@ -44,6 +45,11 @@ class FilesGetOptions(SourceOptions):
             "--tar", metavar="FILE", help="write one tar archive instead, which keeps owners and ACLs; use - for stdout"
         ),
     ],
+    Option(
+        "--allow-incomplete",
+        action="store_true",
+        help="accept that --to leaves out devices and FIFOs, instead of exiting with 1",
+    ),
     OUTPUT,
 )
 def get(arguments: FilesGetOptions) -> int:
@@ -99,6 +105,9 @@ def get(arguments: FilesGetOptions) -> int:
     else:
         note = f", {len(skipped)} skipped" if skipped else ""
         print(f"{', '.join(names) or 'stdout'}: {tally}{note}", file=out)
+    if skipped and not arguments.allow_incomplete:
+        formats.say("The other files are saved. --tar keeps devices and FIFOs, and --allow-incomplete leaves them out.")
+        return FAILED
     return OK
 
 
