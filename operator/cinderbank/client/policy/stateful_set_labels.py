@@ -59,9 +59,27 @@ def exact_labels(stateful_set: Raw, pvcs: Mapping[str, Mapping[str, str]], names
             f"some PVCs of StatefulSet {name} lack its labels, so the policy would miss them. Run"
             f" `kubectl label pvc -n {namespace} {' '.join(missed)} {text.replace(',', ' ')}` first"
         )
-    if others := sorted(matching(labels) - own):
+    mounted = _mounted_by_name(stateful_set) & pvcs.keys()
+    if missed := sorted(mounted - matching(labels)):
+        raise InvalidSpec(
+            f"the Pods of StatefulSet {name} also mount PVCs that lack its labels, so the policy would miss them. Run"
+            f" `kubectl label pvc -n {namespace} {' '.join(missed)} {text.replace(',', ' ')}` first, or use"
+            f" --selector {text} to leave them out"
+        )
+    if others := sorted(matching(labels) - own - mounted):
         raise InvalidSpec(
             f"the labels of StatefulSet {name} also select other PVCs: {format_names(others)}. Use --selector {text}"
             " to back up all of them, or give its PVCs a label of their own for --selector"
         )
     return labels
+
+
+def _mounted_by_name(stateful_set: Raw) -> set[str]:
+    """Return the PVCs that all replicas share. A volumeClaimTemplate replaces the Pod's volume of the same name."""
+    templates = {value_at(each, "metadata.name") for each in value_at(stateful_set, "spec.volumeClaimTemplates")}
+    names = set()
+    for volume in value_at(stateful_set, "spec.template.spec.volumes") or ():
+        name = value_at(volume, "persistentVolumeClaim.claimName")
+        if name and volume.get("name") not in templates:
+            names.add(name)
+    return names

@@ -88,3 +88,12 @@ def test_labels_of_a_template_are_used_only_where_they_are_needed():
 def test_labels_that_select_too_much_or_too_little_are_refused(selector, templates, claims, said):
     with pytest.raises(InvalidSpec, match=said):
         labels_for(selector, templates, claims)
+
+
+def test_a_pvc_that_the_pods_mount_without_a_template_is_not_left_out():
+    pod = {"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "uploads"}}, {"emptyDir": {}}]}}
+    spec = {"selector": {"matchLabels": APP}, "volumeClaimTemplates": [{"metadata": {"name": "data"}}], "template": pod}
+    stateful_set = {"metadata": {"name": "db"}, "spec": spec}
+    with pytest.raises(InvalidSpec, match=r"pvc -n team uploads app=db.*--selector app=db"):
+        exact_labels(stateful_set, {"data-db-0": APP, "uploads": {}}, "team")
+    assert exact_labels(stateful_set, {"data-db-0": APP, "uploads": APP}, "team") == APP
