@@ -36,9 +36,9 @@ def a_stateful_set_is_rolled_back_without_its_new_replica(shop):
     shop.has("second", "live")
 
 
-def a_stateful_set_is_rolled_back_after_scaling_down(shop):
+def a_replica_does_not_keep_its_data_unnoticed_after_scaling_down(shop):
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 1}})
-    shop.runs(f"rollback --statefulset db --as-of {shop.before} --yes")
+    _follow_the_advice(shop, "rollback --statefulset db")
     shop.has("second", "live")
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from cinderbank.api.view import raw_json
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import NO_COMMON_RUN, RunChoiceMode, choose_backups
+from cinderbank.client.advice import explain_reason
 from cinderbank.client.cluster import Cluster, split_kind_name
 from cinderbank.client.dry_runs import check_with_operator
 from cinderbank.client.pvc import lookup
@@ -28,7 +29,7 @@ from cinderbank.client.pvc.rollbacks import (
 )
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choose import Chosen, Selection, histories_of
-from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup, pvc_command
+from cinderbank.client.restore.missing_backups import NO_BACKUP, advise_pvcs_without_backup, pvc_command
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.restore.planner import check_named, make_plan
@@ -259,9 +260,14 @@ class _RollbackTarget:
         planned = {each.label for each in restores}
         skipped = [pvc for pvc in self._sources if pvc not in planned]
         if skipped and not any(each.problem for each in restores):
-            self._notes.append(
-                f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
-            )
+            # The next scale-up would bring back the data that the user wants to discard.
+            with_data = [pvc for pvc in skipped if self._state.volumes.get(pvc)]
+            missing = explain_reason(NO_BACKUP, "its replica is scaled down, and the chosen run has no backup of it")
+            restores = [*restores, *(PlannedRestore(pvc, {}, search_problem=missing) for pvc in with_data)]
+            if empty := [pvc for pvc in skipped if pvc not in with_data]:
+                self._notes.append(
+                    f"these PVCs of scaled-down replicas have no volume, and are not changed: {format_names(empty)}"
+                )
         advised = _with_advice_to_narrow(self._backend, self._request, restores, self._sources)
         return _to_proposal(advised, self._state, self._notes)
 
