@@ -9,7 +9,7 @@ from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.volume_target import VolumeTarget, newest_spec
 from cinderbank.client.run_specs import backup_source, restore_spec
-from cinderbank.client.server.sets import ServerSet, choose_among_sets, matching_sets
+from cinderbank.client.server.sets import ServerSet, choose_named_set, matching_sets
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
@@ -20,7 +20,7 @@ def choose_named_sets(request: ServerRequest, backups: Sequence[Backup]) -> list
     all_sets = matching_sets(backups, request.wanted)
     chosen: list[ServerSet] = []
     for name in request.server:
-        found = choose_among_sets(all_sets, name, request.wanted, incomplete=request.allow_incomplete, among=backups)
+        found = choose_named_set(all_sets, name, request.wanted, incomplete=request.allow_incomplete, among=backups)
         if all((each.server, each.members) != (found.server, found.members) for each in chosen):
             chosen.append(found)
     return chosen

@@ -16,6 +16,7 @@ from cinderbank.client.server.sets import (
     MAX_SET_LAG,
     ServerSet,
     choose_among_sets,
+    choose_named_set,
     is_called,
     matching_sets,
     to_namesake,
@@ -76,7 +77,7 @@ def _matches(name: str, patterns: Iterable[str]) -> bool:
 
 def _is_partial_substitute(server_set: ServerSet, own: Sequence[ServerSet]) -> bool:
     """Return True if the set lacks, not by the user's choice, a part of the server that an older complete set has."""
-    lacks_root_disk = server_set.is_single and bool(server_set.server.image)
+    lacks_root_disk = server_set.has_missed_root_disk
     lacks_description = server_set.server.flavor is None  # Nova has failed during the backup
     if not lacks_root_disk and not lacks_description:
         return False
@@ -156,7 +157,7 @@ class ServerCatalog:
     def _choose_named(self, site: str | None, name: str, begun_ids: Collection[str]) -> ServerSet:
         sets = [each for each in self._sets if site in (None, each.site)]
         wanted = replace(self._wanted, site=site)
-        chosen = choose_among_sets(sets, name, wanted, incomplete=self._request.allow_incomplete, among=self._points)
+        chosen = choose_named_set(sets, name, wanted, incomplete=self._request.allow_incomplete, among=self._points)
         return self._begun_set_or(chosen, begun_ids)
 
     def _select_match(self, newest: ServerSet, outdated: str, begun_ids: Collection[str]) -> SelectedServer:

@@ -30,6 +30,7 @@ from cinderbank.time_format import format_time
 
 MAX_SET_LAG = timedelta(days=1)
 """A server whose newest set is further behind those of other servers has probably been deleted."""
+_ROOT_DISKS_LEFT_OUT = "RootDisksLeftOut"
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +93,11 @@ class ServerSet:
     def is_single(self) -> bool:
         """True for a backup of the server's only volume, which was selected as a volume and not with its server."""
         return any(SERVER_ID_TAG in each.tags for each in self.members)
+
+    @property
+    def has_missed_root_disk(self) -> bool:
+        """True if the server had a root disk, and nobody chose to leave it out: only its volume was selected."""
+        return self.is_single and bool(self.server.image)
 
     @property
     def has_root_disk(self) -> bool:
@@ -173,6 +179,20 @@ def choose_among_sets(
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
     )
+
+
+def choose_named_set(
+    all_sets: Sequence[ServerSet], name: str, wanted: BackupSelector, *, incomplete: bool, among: Sequence[Backup]
+) -> ServerSet:
+    """Like `choose_among_sets`, but a set that has missed the root disk needs `incomplete` too."""
+    found = choose_among_sets(all_sets, name, wanted, incomplete=incomplete, among=among)
+    if found.has_missed_root_disk and not incomplete:
+        hints = "".join(f"; {each.message}" for each in found.of_choice if each.reason == _ROOT_DISKS_LEFT_OUT)
+        raise InvalidSpec(
+            f"the newest set of server {name!r}, of {format_time(found.snapshot_at)}, is a backup of only its data"
+            f" volume{hints}. --allow-incomplete restores that volume without the root disk"
+        )
+    return found
 
 
 def _choose_set(newest_first: Sequence[ServerSet], *, allows_incomplete: bool) -> ServerSet | None:
@@ -343,7 +363,7 @@ def _root_disk_warnings(found: ServerSet, sets: Sequence[ServerSet]) -> Iterator
     whole = [each for each in sets if each.is_complete and each.has_root_disk]
     if found.server.image and whole:
         message = f"this set lacks the root disk; --as-of {whole[0].snapshot_at.isoformat()} selects a set that has it"
-        yield RunWarning("RootDisksLeftOut", message)
+        yield RunWarning(_ROOT_DISKS_LEFT_OUT, message)
 
 
 def _skipped_set_warning(newer: ServerSet, found: ServerSet) -> RunWarning:

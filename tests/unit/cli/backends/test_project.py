@@ -239,7 +239,8 @@ def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
     nova.rule = lambda request: None
     # The single backup of a server's only volume describes the server too, and so is its newest set.
     restore = "restore --server web --dry-run --bank bank.yaml"
-    as_of = command(restore)[0].split("lacks the root disk; --as-of ")[1].split()[0]
+    as_of = command(restore, 64)[1].split("lacks the root disk; --as-of ")[1].split()[0]
+    assert singles["web-0"] in command(f"{restore} --allow-incomplete")[0]
     out, _ = command(f"{restore} --as-of {as_of}")
     assert whole["web-0"] in out and whole["web-root"] in out
 

@@ -295,7 +295,8 @@ def test_a_single_backup_neither_displaces_a_set_nor_outdates_the_others(nova):
     plan = command(PLAN)
     assert actions(plan) == {"db": "Create", "web": "Create"} and "newer backup" in str(plan["warnings"])
     assert sorted(each["volume"] for each in plan["plan"]) == ["db-0", "v0", "web-0", "web-root"]
-    assert "lacks the root disk; --as-of" in str(command("restore --server web --dry-run")["warnings"])
+    named = "restore --server web --dry-run"
+    assert "lacks the root disk; --as-of" in str(command(f"{named} --allow-incomplete")["warnings"])
 
 
 @pytest.mark.sweep

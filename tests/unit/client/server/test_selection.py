@@ -122,7 +122,7 @@ DESCRIBED = described(DB, flavor=Flavor(name="small"))
         "weeks of single backups": (TWO_DISKS + single("d", 400, "db"), "*", "db h0 refused"),
         "weeks of backups of a detached volume": (TWO_DISKS + single("d", 400), "*", "db h0"),
         "a single backup does not displace the root disk": (WITH_ROOT + only_volume("db", 1), "*", "db h0"),
-        "except for a named server": (WITH_ROOT + only_volume("db", 1), "db", "db h1 named"),
+        "a named server is then refused": (WITH_ROOT + only_volume("db", 1), "db", "no db"),
         "nor does it outdate a set": (DB + only_volume("web", 30), "*", "db h0, web h30"),
         "but another single one": (only_volume("db", 0) + only_volume("web", 30, "w"), "d*", "db h0 outdated"),
         "a set that Nova did not describe displaces none": (DESCRIBED + backup("db", 24), "*", "db h0"),
