@@ -122,6 +122,15 @@ class TtlCache[K: Hashable, V]:
                 entry.read_at = self._clock()
             return entry.value
 
+    def expire(self, key: K, max_age_seconds: float) -> None:
+        """Make the next `get` read the value of `key` again, if it is older than this."""
+        with self._lock:
+            entry = self._entries.get(key)
+        if entry is not None:
+            with entry.lock:
+                if self._clock() - entry.read_at > max_age_seconds:
+                    entry.read_at = float("-inf")
+
 
 class RecentValues[K: Hashable, V]:
     """A `TTLCache` with the lock that it needs to be shared by threads."""

@@ -161,6 +161,12 @@ class PolicyObjects:
         bound = cloud.volumes.pvcs.bound_volumes()  # a team can back up no others
         return [each for each in volumes if each.id in bound]
 
+    def expire_lists(self, project: ProjectKey, max_age_seconds: float) -> None:
+        """Drop the project's lists of volumes and servers if they are older than this."""
+        origin = unrestricted(open_cloud(self._context, project)).origin
+        self._volumes.expire(origin, max_age_seconds)
+        self._servers.expire(origin, max_age_seconds)
+
     def quota_left(self, project: ProjectKey) -> FreeQuota | None:
         """Return the free Cinder quota of the project; None if it cannot be read."""
         with suppress(CinderbankError):

@@ -245,6 +245,8 @@ class PolicyReconciler:
                 outcome = PolicyResult(memory, work.decision.next_at)
             elif is_starting and self._selector.pvcs_changed(state, selection):
                 return MIN_DELAY_SECONDS  # the next reconciliation continues the run, with the current PVCs
+            elif is_starting and memory.run and self._selector.cloud_changed(state, selection, memory.run.at):
+                return MIN_DELAY_SECONDS  # likewise, with the current volumes and servers
             else:
                 outcome = self._continue_run(state, memory, selection, work.backups, work.decision.next_at)
         except Conflict:

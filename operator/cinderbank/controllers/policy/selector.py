@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 
 from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
@@ -114,6 +115,15 @@ class PolicySelector:
         has_pvcs = selector.remaining_pvcs or selector.exclude_ephemeral or has_labels
         return has_pvcs and self.select(state, is_fresh=True)[1] != selection
 
+    def cloud_changed(self, state: ValidPolicy, selection: Selection, since: datetime) -> bool:
+        """Return True if lists from after `since` select other volumes. With older ones, a run would miss a volume
+        that was just created or attached. Policies that are due at the same time share the new lists."""
+        selector = state.spec.volumes
+        if not (selector.volume_names or selector.metadata or selector.servers):
+            return False  # a volume that is selected by its ID or its PVC renews a list that lacks it
+        self._objects.expire_lists(state.project, (state.now - since).total_seconds())
+        return _members_of(self.select(state)[1]) != _members_of(selection)
+
     def _working_policies(self, state: ValidPolicy, is_fresh: bool) -> list[tuple[ValidPolicy, Selection]]:
         """Return the working policies that take precedence, and what they select. In doubt, a policy is left out, and
         its volumes are backed up twice."""
@@ -175,6 +185,11 @@ class PolicySelector:
         of_servers = set[VolumeId]().union(*(each.volume_ids for each in self._select_servers(state, spec)))
         ids = pvcs.volumes.union(map(VolumeId, spec.volume_ids), of_servers - shared)
         return Pattern(ids, spec.volume_names, spec.metadata), pvcs
+
+
+def _members_of(selection: Selection) -> tuple[set[VolumeId], dict[str, set[VolumeId]]]:
+    """Return only IDs, because other facts change all the time in a busy project, and must not delay a run."""
+    return {each.id for each in selection.volumes}, {each.id: set(each.volume_ids) for each in selection.servers}
 
 
 def _precedence(raw: Raw) -> int:

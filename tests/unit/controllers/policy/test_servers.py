@@ -1,5 +1,6 @@
 """Tests policies that select servers."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -53,6 +54,15 @@ def test_a_set_does_not_need_our_temporary_volume_on_a_node() -> None:
     house.days(1)
     [child] = house.children()
     assert [each["excluded"] for each in child["spec"]["server"]["volumes"]] == [False, True]
+
+
+def test_a_run_has_a_volume_that_was_attached_just_before_it() -> None:
+    house = with_servers(selector=OF_DB)
+    house.clouds.nova.cloud.servers[DB.id] = replace(DB, volume_ids=(*DB.volume_ids, volume_id(3)))
+    house.clock.advance(5)
+    house.change(trigger="now")
+    house.settle()
+    assert {each["spec"]["source"]["volumeID"] for each in house.children()} == set(map(volume_id, (1, 2, 3)))
 
 
 def test_each_run_is_one_set() -> None:
