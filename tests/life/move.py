@@ -210,6 +210,22 @@ def the_plan_finds_obstacles_before_the_downtime(sites):
         in_fork(partial(check, *case))
 
 
+def a_pvc_that_a_scale_down_has_deleted_is_not_left_behind_unasked(sites):
+    b = sites.b
+    b.kube.merge_patch(DB, {"spec": {"volumeClaimTemplates": [{"metadata": {"name": "cache"}}]}})
+    b.add_pvc("team", "cache-db-0")
+    sites.run()
+    sites.scale(1, b)
+    sites.back_up(b)
+    sites.scale(0, b)
+    b.kube.remove(pvc_path("team", "cache-db-0"))
+    sites.run()
+    _changes_nothing(sites, TEAM, "ClaimNotMovable", "statefulset/db", "--exclude-pvc team/cache-db-0")
+    for _ in range(2):
+        sites.runs(f"{TEAM} --exclude-pvc team/cache-db-0")
+    _has_moved(sites, "team")
+
+
 def wrong_options_are_refused(sites):
     for words, text, code in (
         (f"{BACK} -n shpo", "no PVC in namespace shpo", 65),

@@ -7,6 +7,7 @@ from functools import partial
 
 from cinderbank.bank.store.interface import map_parallel
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.move.plan_namespace import plan_namespace
@@ -16,7 +17,7 @@ from cinderbank.client.move.reservations import is_pending
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.errors import CinderbankError, InvalidSpec, KubeAuthRefused, SourceGone, prefix_errors
-from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.runs.pvc.temporary import is_temporary_pvc
 from cinderbank.runs.quota import QuotaNeed, find_shortage
@@ -92,6 +93,16 @@ def _list_reserved_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tupl
     return ((each.view.metadata.namespace, each.claim) for each in restores if is_pending(each))
 
 
+def _list_backed_up_pvcs(cluster: Cluster, request: MoveRequest) -> set[tuple[str, str]]:
+    found = set()
+    for kind in (VOLUME_BACKUP, RECOVERY_POINT):
+        for raw in cluster.all_if_served(kind, everywhere=request.all_namespaces):
+            namespace, _, name = source_pvc_of(raw).partition("/")
+            if namespace == raw["metadata"]["namespace"]:
+                found.add((namespace, name))
+    return found
+
+
 def _find_pvcs(source: Cluster, request: MoveRequest) -> dict[str, list[str]]:
     found: dict[str, list[str]] = defaultdict(list)
     unmatched = list(request.exclude_pvc)
@@ -105,6 +116,10 @@ def _find_pvcs(source: Cluster, request: MoveRequest) -> dict[str, list[str]]:
     for namespace in request.exclude_namespace:
         if namespace not in found and source.api.get(namespace_path(namespace)) is None:
             raise InvalidSpec(f"--exclude-namespace {namespace}: the source has no such namespace")
+    if unmatched:
+        # A PVC that was deleted at the source has only its backups left.
+        for namespace, name in _list_backed_up_pvcs(source, request):
+            unmatched = [each for each in unmatched if not names_pvc([each], namespace, name)]
     if unmatched:
         raise InvalidSpec(f"--exclude-pvc {unmatched[0]}: no PVC of the source matches; write NAME or NAMESPACE/NAME")
     return dict(sorted(found.items()))

@@ -61,6 +61,7 @@ def _fill(plan: NamespacePlan) -> None:
             _check_roles(plan, name)
     require_one_set([name for name, each in plan.pvcs.items() if each.old_volume])
     _check_workloads(plan)
+    _check_deleted_pvcs(plan)
     _check_permissions(plan)
     check_grant(plan)
     _check_snapshot_quota(plan)
@@ -257,6 +258,18 @@ def _deleted_pvcs(plan: NamespacePlan) -> list[str]:
             if namespace == plan.namespace and name not in plan.source.pvcs:
                 deleted.add(name)
     return sorted(deleted)
+
+
+def _check_deleted_pvcs(plan: NamespacePlan) -> None:
+    """A scale-down may have deleted the PVC. Its replica would start at the target with no data, or with old data."""
+    deleted = list(filter(plan.selects, _deleted_pvcs(plan)))
+    for name, owner in sorted(workloads.stateful_sets_of(plan.source.cluster, deleted).items()):
+        label = plan.label(name)
+        message = (
+            f"the last backups of the source have this PVC of {owner}, but it was deleted since. Restore it at the"
+            f" source first. --exclude-pvc {label} leaves it out"
+        )
+        plan.refuse(label, _NOT_MOVABLE, message)
 
 
 def _warn_about_the_rest(plan: NamespacePlan) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable
 
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.mappings import value_at
@@ -44,8 +45,21 @@ def controller_of(raw: Raw) -> Raw | None:
 def stateful_sets_that_delete_pvcs(cluster: Cluster) -> list[str]:
     """Return the StatefulSets that delete their PVCs when they are stopped."""
     found = []
-    for each in cluster.api.list_all(f"/apis/apps/v1/namespaces/{cluster.namespace}/statefulsets"):
+    for each in _stateful_sets(cluster):
         deletes = value_at(each, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") == "Delete"
         if deletes and value_at(each, "spec.volumeClaimTemplates"):
             found.append(f"statefulset/{each['metadata']['name']}")
     return found
+
+
+def stateful_sets_of(cluster: Cluster, pvcs: Collection[str]) -> dict[str, str]:
+    """Return KIND/NAME of the StatefulSet that would create each of these PVCs, if there is one."""
+    found: dict[str, str] = {}
+    for each in _stateful_sets(cluster) if pvcs else ():
+        for name in set(pvcs).intersection(pvcs_of_stateful_set(each, pvcs).names):
+            found[name] = f"statefulset/{each['metadata']['name']}"
+    return found
+
+
+def _stateful_sets(cluster: Cluster) -> Iterable[Raw]:
+    return cluster.api.list_all(f"/apis/apps/v1/namespaces/{cluster.namespace}/statefulsets")
