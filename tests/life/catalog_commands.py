@@ -41,7 +41,7 @@ def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
     scene.runs(f"delete {_backup_without_object(scene)} --bank main --dry-run")
 
 
-def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
+def a_plan_has_a_problem_if_the_user_may_not_request_a_sync(scene):
     answer = scene.kube.answer
 
     def refusing(verb, path, query, body):
@@ -50,7 +50,10 @@ def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
         return answer(verb, path, query, body)
 
     scene.kube.answer = refusing
-    said = scene.runs(PLAN_ALL)
+    for plan in (PLAN_ALL, "restore --all-pvcs --dry-run"):
+        assert "CatalogNotSynced" in scene.runs(plan, 1)
+        assert "CatalogNotSynced" not in scene.site.command(*plan.split(), "--allow-incomplete").text
+    said = scene.runs(f"{PLAN_ALL} --allow-incomplete")
     assert mentions(said, "bank/main", "may lack", "after") and "cannot patch backupbanks" in said, said
 
 

@@ -33,7 +33,10 @@ from cinderbank.kube.objects import VOLUME_RESTORE
 _OVERRIDE = "with --server: use this instead of the original"
 SERVER_OPTIONS = (
     Option(
-        "--allow-incomplete", action="store_true", help="with --server: use the newest set, even if volumes are missing"
+        "--allow-incomplete",
+        action="store_true",
+        help="accept a catalog that could not be synced; with --server, also use the newest set, even if volumes are"
+        " missing",
     ),
     Option("--create-server", action="store_true", help="with --server: also create the server"),
     [

@@ -73,7 +73,7 @@ class RestoreOptions(NewVolumeOptions):
             raise InvalidSpec(f"{option} needs --create-server")
         if not self.server:
             only_for_servers = {
-                "--allow-incomplete": self.allow_incomplete,
+                "--allow-incomplete": self.allow_incomplete and not (self.all_volumes or self.all_pvcs),
                 "--create-server": self.create_server,
                 "--skip-outdated": self.skip_outdated,
                 "--flavor": self.flavor,

@@ -56,6 +56,9 @@ class BankSource:
     def gaps(self) -> list[RunWarning]:
         return self._gaps
 
+    def sync_failures(self) -> list[RunWarning]:
+        return []
+
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         return {label: self._look_up(spec) for label, spec in specs.items()}
 

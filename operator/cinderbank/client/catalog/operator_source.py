@@ -77,6 +77,9 @@ class OperatorSource:
         bank, outdated, _ = self.synced
         return [*from_cluster.catalog_warnings(bank, newest_only=self.needs_only_newest), *outdated]
 
+    def sync_failures(self) -> list[RunWarning]:
+        return [] if self.is_without_bank else list(self.synced.warnings)
+
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         return {label: _to_lookup(each) for label, each in self.check(specs).items()}
 

@@ -8,6 +8,7 @@ from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.retirement import PvcActivity, activity_of_pvcs
 from cinderbank.bank.catalog.selector import divergence_warnings, has_tags, is_in_time
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.catalog.source import outdated_list_problems
 from cinderbank.client.pvc import disaster_recovery, recovery_order
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
@@ -76,6 +77,8 @@ def select_all(backend: ClusterBackend, request: AllPvcsRequest, *, may_be_empty
     _report_other_volumes(selected, found)
     _add_sources(selected, backend, request, found.claims.get(backend.namespace, {}))
     selected.notes += [each.message for each in source.gaps()]
+    label = f"catalog of {backend.namespace}"
+    selected.problems |= outdated_list_problems(source, label, is_accepted=request.allow_incomplete)
     if request.site:
         forks = divergence_warnings(each for each in of_all_sites if each.at <= (request.as_of or each.at))
         selected.notes += [each.message for (site, _), each in forks.items() if site == request.site]

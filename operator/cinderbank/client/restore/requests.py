@@ -8,8 +8,11 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
 
 
+@dataclass(kw_only=True)
 class AllVolumesRequest(UserRestoreRequest):
     """--all-volumes: restores every volume of one site."""
+
+    allow_incomplete: bool = False
 
 
 @dataclass(kw_only=True)
@@ -69,6 +72,7 @@ class AllPvcsRequest(ReserveRequest):
 
     all_namespaces: bool = False
     skip_retired: bool = False
+    allow_incomplete: bool = False
 
 
 def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:

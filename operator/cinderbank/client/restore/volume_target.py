@@ -6,6 +6,7 @@ from functools import cached_property, partial
 
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.selector import divergence_warnings, superseded_warnings
+from cinderbank.client.catalog.source import outdated_list_problems
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.choose import Chosen, Selection
 from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup, run_option
@@ -82,6 +83,9 @@ class VolumeTarget:
             restores = advise_pvcs_without_backup(restores, request, action)
         # After the loss of a site, one volume without a good backup must not hold back the others.
         plan = plan_volumes(restores, allow_partial=is_all_volumes)
+        if isinstance(request, AllVolumesRequest):
+            outdated = outdated_list_problems(self.backend.source, "catalog", is_accepted=request.allow_incomplete)
+            plan = replace(plan, problems={**plan.problems, **outdated})
         return replace(plan, begun=self._begun, requested=self.specs)
 
 

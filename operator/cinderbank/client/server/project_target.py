@@ -11,6 +11,7 @@ from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import or_empty
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.catalog.source import outdated_list_problems
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.choose import Chosen, Selection
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION, RestorePlan
@@ -155,6 +156,9 @@ class ProjectTarget:
         require_one_volume([each.backup_id for each in volumes], self.request)
         problems = self._server_problems(self._site, self._selection, servers)
         problems |= {each.planned.label: each.problem for each in (*members.values(), *singles) if each.problem}
+        if self.request.all_volumes or not all(each.is_named for each in servers):
+            is_accepted = self.request.allow_incomplete
+            problems |= outdated_list_problems(self.backend.source, "catalog", is_accepted=is_accepted)
         table = self._table(servers, volumes, problems)
         if self._copied_ids:
             names = format_names(sorted(self._copied_ids))
