@@ -104,7 +104,7 @@ A delta restore fetches at most {delta_fetched_times_changed} times the bytes of
 A volume on Ceph has 128 MiB of random data. After each restore, 8 scattered pieces of 1 MiB are overwritten, and the new
 volume is backed up. Sites share no chunks, so the first failover stores the whole volume. Later, each site stores each
 change once, which is a factor of 2. The rest are chunks that are stored in full, because their
-[patches](adr/0034-patches.md) exceed half of their size.
+patches exceed half of their size.
 
 {stored}
 """,
