@@ -7,7 +7,7 @@ from datetime import date
 
 import pytest
 
-from tests.life.mutants import source_with
+from tests.life.mutants import mutated, source_with
 from tests.life.processes import ROOT, environment
 
 
@@ -49,9 +49,9 @@ def test_all_events_in_any_order_keep_every_invariant(day, number):
 MUTANTS = {
     "a label proves the volume": ("kube/summaries.py", "_is_backup_of", "True", "protected", "passes_off_another_pvc"),
     "a label proves the time": (
-        "kube/summaries.py",
-        "_recovery_point_time",
-        "ended_at or began_at",
+        "controllers/cluster_bank/protection.py",
+        "protecting_point",
+        "(newest := self.newest_good.get(volume_id)) and RestorablePoint(newest.run_at)",
         "protected",
         "passes_off_an_early_backup",
     ),
@@ -140,11 +140,18 @@ MUTANTS = {
 }
 """File, function, what it returns instead, the invariant that must break, and the events that show it."""
 
+BEHIND_THE_BANK = {"a label proves the volume"}
+"""The bank must confirm what a VolumeBackup claims. These mutants show only once that second safeguard is gone too."""
+
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("name", MUTANTS)
 def test_the_simulation_notices_that(name, tmp_path):
     file, function, result, invariant, events = MUTANTS[name]
     run_to_the_end(1, events)
-    done = simulate(1, events, source_with(file, function, result, tmp_path))
+    source = source_with(file, function, result, tmp_path)
+    if name in BEHIND_THE_BANK:
+        second = MUTANTS["an incomplete run protects a member of a group"][:3]
+        (source / "cinderbank" / second[0]).write_text(mutated(*second))
+    done = simulate(1, events, source)
     assert f"AssertionError: {invariant}:" in done.stderr, done.stderr
