@@ -2,7 +2,6 @@
 
 import random
 from contextlib import suppress
-from datetime import timedelta
 from itertools import count
 
 import pytest
@@ -12,7 +11,7 @@ from cinderbank.bank.data.stamps import stamp_of
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
-from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, reseal, rotate_kek
+from tests.fakes.backups import CHUNK, SITE, VOLUME, reseal, rotate_kek
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import Crash
 from tests.fakes.stamped_volume import stamp_keys, stamped
@@ -148,22 +147,14 @@ def test_stamps_outlast_a_key_rotation_and_a_chunk_under_a_lost_key_is_read():
     volume = stamped("xxxxxx", options={"keks": [KEK]})
     volume.back_up(0)
     for number in (1, 2):
-        volume.options["now"] = lambda days=100 * number: NOW + timedelta(days=days)
+        new = KeyEncryptionKey(bytes([number]) * 32)
+        rotate_kek(volume.bank().keys, volume.options["keks"][0].id, new)
+        volume.options["keks"] = [new]
         volume.write((3 + number) * CHUNK, b"changed")
         assert volume.chunks_read_by(number) == [number, 3 + number]
     _, lost, _ = sorted(list_keys(volume.store).wrapped)
-    volume.store.lose(layout.wrapped_key(lost, KEK.id))
+    volume.store.lose(layout.wrapped_key(lost, new.id))
     assert volume.chunks_read_by(3) == [3, 4]
-
-
-def test_unchanged_chunks_under_a_removed_key_are_read_once():
-    volume = stamped("xxxxxx", options={"keks": [KEK]})
-    volume.back_up(0)
-    new = KeyEncryptionKey(bytes([1]) * 32)
-    rotate_kek(volume.bank().keys, KEK.id, new)
-    volume.options["keks"] = [new]
-    assert volume.chunks_read_by(1) == [0, 1, 2, 3, 4, 5]
-    assert volume.chunks_read_by(2) == [2]
 
 
 def test_the_first_encrypted_backup_reads_all_data_and_hides_its_stamps():

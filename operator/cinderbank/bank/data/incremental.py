@@ -2,8 +2,8 @@
 
 The existence of an object is no reason to reuse it: the manifest of a pinned backup must say which bytes it holds. A
 chunk that is known to be damaged, is missing, has another size than the index says, is in an archive or is under a data
-key that we lack is stored again (`bank.metadata.chunk_presence`). So is one that a removed key can decrypt, or that
-fails its read-back (`bank.data.read_back`).
+key that we lack is stored again (`bank.metadata.chunk_presence`). So is one that fails its read-back
+(`bank.data.read_back`).
 """
 
 import logging
@@ -107,8 +107,7 @@ def open_base(
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
         listing = ChunkListing(store, reads_all_headers=store.has_stale_listings())
         listing.prefetch(manifest.sessions, keys)
-        damage = known_damage(store, frozenset(manifest.sessions))
-        return BaseBackup(reader, geometry, damage, listing, frozenset() if keys is None else keys.spent_ids)
+        return BaseBackup(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
     except UNREADABLE_ERRORS as error:
         log.warning("backup %s cannot be the base of an incremental backup: %s", ref.backup_id, error.message)
         return None
@@ -122,7 +121,6 @@ class BaseBackup:
     _geometry: Geometry
     _damage: Damage
     _listing: ChunkListing
-    _spent_key_ids: frozenset[str] = frozenset()
     unreadable: CinderbankError | None = None
     """The error that ended `lent` early: an index part is lost or damaged."""
 
@@ -174,8 +172,6 @@ class BaseBackup:
                 return None
             if not self._listing.may_lend_object(*each, self._reader.keys):
                 return None
-            if self._listing.data_key_id(each.ref) in self._spent_key_ids:
-                return None  # whoever has the removed key could read or replace this part of the new backup
         has_hashes = entry.hashes is not None and same_block_size and entry.hashes.number < self._geometry.object_count
         hashes = self.manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
         return StoredChunk(objects[0].ref.session, entry, objects[1:], hashes)

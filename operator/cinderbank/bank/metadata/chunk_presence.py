@@ -61,7 +61,7 @@ class ChunkListing:
         self._reads_all_headers = reads_all_headers
         self._pages: dict[AttemptRef, _ChunkPage] = {}
         self._prefetched: set[SessionRef] = set()
-        self._data_key_ids: dict[AttemptRef, str] = {}
+        self._has_key: set[AttemptRef] = set()
         self._first_headers: dict[AttemptRef, Header] = {}
         self._group_start = 0
         self._peeked: dict[tuple[AttemptRef, int], PeekResult | CinderbankError | None] = {}
@@ -103,7 +103,7 @@ class ChunkListing:
             header = Header.parse(found.first_bytes, name)
             if keys is not None and header.encryption != ENCRYPTION_NONE:
                 keys.data_key(header.data_key_id)
-                self._data_key_ids[ref] = header.data_key_id.hex()
+                self._has_key.add(ref)
         except redundancy.DAMAGE_ERRORS as error:
             return ChunkAccess(error)
         return ChunkAccess(expires=found.expires)
@@ -112,17 +112,13 @@ class ChunkListing:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""
         return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == ChunkAccess()
 
-    def data_key_id(self, ref: AttemptRef) -> str | None:
-        """Return the data key of an encrypted attempt, once `access` has allowed one of its objects. Sends no request."""
-        return self._data_key_ids.get(ref)
-
     def _is_key_known(self, ref: AttemptRef, keys: EnvelopeKeys) -> bool:
         """Return True if a header of this attempt has named a data key that `keys` has. Reads no header."""
         if (header := self._first_headers.pop(ref, None)) is not None:
             with suppress(*redundancy.DAMAGE_ERRORS):  # `access` then reads the header of the object itself
                 keys.data_key(header.data_key_id)
-                self._data_key_ids[ref] = header.data_key_id.hex()
-        return ref in self._data_key_ids
+                self._has_key.add(ref)
+        return ref in self._has_key
 
     def _is_trusted(self, page: _ChunkPage, at: int) -> bool:
         """Return True if the listing alone shows that the store serves the object in row `at`."""

@@ -158,8 +158,7 @@ class Keyring:
         # Hashes are keyed by the oldest data key that we can unwrap, so that equal chunks are found across rotations.
         first = opened[0] if opened else current
         usable = frozenset(each.id.hex() for each in (*opened, current))
-        spent = frozenset(name for name in listing.wrapped if not listing.may_encrypt(name))
-        return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable, spent)
+        return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable)
 
     def current(self, listing: KeyListing) -> DataKey | None:
         """Return the data key for new backups; None if one must be created. It is the newest that was created for a KEK
@@ -263,9 +262,7 @@ class BackupKeys:
     """The id of the data key that the chunk hashes are keyed by. Only backups with the same id share chunks."""
     _hash_key: bytes | None = field(repr=False)
     usable_ids: frozenset[str] = frozenset()
-    """The IDs of the data keys that could be unwrapped when a new backup began. It needs no others."""
-    spent_ids: frozenset[str] = frozenset()
-    """The IDs of the data keys that a removed KEK could unwrap. A new backup reuses no chunk of its base under these."""
+    """The IDs of the data keys that could be unwrapped when a new backup began. It may reuse chunks under each."""
 
     @property
     def current(self) -> DataKey:

@@ -27,6 +27,7 @@ from tests.fakes.backups import (
     back_up,
     backup_transfer,
     bank_on,
+    rotate_kek,
     sample,
 )
 from tests.fakes.glance_images import FakeGlance
@@ -57,11 +58,15 @@ def later(store: MemoryStore, *keks: KeyEncryptionKey) -> StoredBank:
     return bank_on(store, keks=keks, now=lambda: then)
 
 
-@pytest.mark.parametrize("how", ["same epoch", "next epoch"])
+@pytest.mark.parametrize("how", ["same epoch", "next epoch", "rotated"])
 def test_an_unchanged_volume_stores_nothing_also_under_a_new_data_key(how: str) -> None:
     store = MemoryStore()
     transfer(bank_on(store, keks=[KEK]), CONTENT, BACKUP)
     bank = later(store, KEK) if how == "next epoch" else bank_on(store, keks=[KEK])
+    if how == "rotated":
+        assert bank.keys is not None
+        rotate_kek(bank.keys, KEK.id, NEW)
+        bank = bank_on(store, keks=[NEW])
     reused = transfer(bank, CONTENT, OTHER_BACKUP)
     assert reused == len(CONTENT) - 2 * CHUNK
     assert not list(store.list_keys(layout.session_chunks_prefix(SITE, OTHER_BACKUP)))
