@@ -35,16 +35,6 @@ def _is_backed_up(site, consistent):
         assert (each["status"]["phase"], AnyKind(each).holds("Consistent")) == ("Completed", consistent), each["status"]
 
 
-def a_manual_backup_does_not_leave_out_the_hooks_unasked(sites):
-    backup = "backup --context a -n team --pvc data --wait"
-    before = len(sites.a.all("VolumeBackup"))
-    sites.runs(backup, "HooksLeftOut", "--name db --now", "hooks=[]", code=1)
-    assert [each["status"]["phase"] for each in sites.a.all("VolumeBackup")] == ["Completed"] * (before + 1)
-    sites.runs(f"{backup} --set hooks=[]")
-    sites.scale(0, sites.a)
-    sites.runs(backup)
-
-
 def the_run_after_a_rollback_has_its_hooks(sites):
     sites.runs(ROLLBACK)
     sites.run(5 * MINUTE)

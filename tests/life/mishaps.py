@@ -223,7 +223,7 @@ def commands_refuse_a_read_only_bank(shop):
     assert [(each["metadata"]["name"], each["spec"]) for each in shop.site.all(BACKUP, POLICY)] == before
     shop.runs("schedule --name db --set suspend=false --dry-run")
     shop.runs("schedule --name db --bank offsite --now --dry-run")
-    shop.runs("backup --pvc wal --bank offsite --set hooks=[]")
+    shop.runs("backup --pvc wal --bank offsite")
 
 
 def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=1):
