@@ -127,7 +127,7 @@ class _GroupedHelpParser(Parser):
         super().__init__(prog=program, description=description, allow_abbrev=False)
         self._declared = declared
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
         # argparse lists mutually exclusive options in one group. So a second parser, which never parses, lays out the help.
         layout = argparse.ArgumentParser(
             usage=self.usage or self._short_usage(),

@@ -8,6 +8,8 @@ import os
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from itertools import takewhile
+from operator import eq
 from pathlib import Path, PureWindowsPath
 
 from cinderbank.text_files import decode_head
@@ -73,8 +75,13 @@ def _read_headers(path: Path) -> dict[str, bytes]:
             names += (os.path.join(folder, name) for name in os.listdir(path.parent / folder))
     # libvirt replaces the suffix with the name of the snapshot.
     names = [it for it in names if it.lower().endswith(_IMAGE_SUFFIXES) or it.startswith(f"{path.stem}.")]
-    names.sort(key=lambda name: (-len(os.path.commonprefix([name, path.name])), name))  # noqa: RUF071
+    names.sort(key=lambda name: (-_common_length(name, path.name), name))
     return {name: _read_header(path.parent / name) for name in names[:_MAX_FILES] if name != path.name}
+
+
+def _common_length(first: str, second: str) -> int:
+    """Return the number of characters with which both begin."""
+    return sum(takewhile(bool, map(eq, first, second, strict=False)))
 
 
 def _read_header(path: Path) -> bytes:
