@@ -119,7 +119,8 @@ def _damaged_backup_ids(store: ObjectStore, site: str) -> set[BackupId]:
 
 def _report_outdated_copies(source: StoredBank, target: StoredBank) -> None:
     """A backup is usually found to be outdated long after it was copied."""
-    source_store, target_store = source.within(MAX_SCAN_SECONDS), target.within(MAX_SCAN_SECONDS)
+    source_store = source.within(MAX_SCAN_SECONDS)
+    target_store = target.within(MAX_SCAN_SECONDS)
 
     @cache
     def committed() -> set[BackupId]:

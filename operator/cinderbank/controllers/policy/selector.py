@@ -189,7 +189,9 @@ class PolicySelector:
 
 def _members_of(selection: Selection) -> tuple[set[VolumeId], dict[str, set[VolumeId]]]:
     """Return only IDs, because other facts change all the time in a busy project, and must not delay a run."""
-    return {each.id for each in selection.volumes}, {each.id: set(each.volume_ids) for each in selection.servers}
+    volume_ids = {each.id for each in selection.volumes}
+    volume_ids_by_server = {each.id: set(each.volume_ids) for each in selection.servers}
+    return volume_ids, volume_ids_by_server
 
 
 def _precedence(raw: Raw) -> int:
