@@ -1,5 +1,5 @@
 """A standby gives the bytes of one run, on real Cinder. `Ceph` and `Device` write RBD at site A, and `NFS` is a device
-at site B. tests/life/standby.py interrupts every step on fakes."""
+at site B. tests/simulation/scenarios/test_standby.py interrupts every step on fakes."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The main cases of tests/life/isolation.py, with a real API server, a user with the role `edit`, and an operator that
+"""The main cases of tests/simulation/scenarios/test_team_isolation.py, with a real API server, a user with the role `edit`, and an operator that
 has only the permissions of deploy/. No volume data is transferred."""
 
 import base64
@@ -14,7 +14,7 @@ from cinderbank.api.view import AnyKind
 from cinderbank.kube.paths import kind_path
 from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from tests.life.isolation_cases import (
+from tests.simulation.support.isolation_cases import (
     BACKUP,
     BANK,
     CHECK,

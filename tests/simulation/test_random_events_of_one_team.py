@@ -9,8 +9,8 @@ from functools import cache
 
 import pytest
 
-from tests.life.mutants import Replace, source_with
-from tests.life.processes import ROOT, environment
+from tests.simulation.support.mutants import Replace, source_with
+from tests.simulation.support.processes import ROOT, environment
 
 SITUATIONS = {
     "green",
@@ -74,7 +74,7 @@ def test_a_short_life_applies_every_invariant_with_stale_views():
     assert not STALE_VIEWS - result["watches"].keys()
     counts = result["invariants"]
     assert counts
-    assert not [name for name, count in counts.items() if not count], "add an event to tests/life/tour.py"
+    assert not [name for name, count in counts.items() if not count], "add an event to tests/simulation/support/one_team/fixed_sequence.py"
 
 
 @pytest.mark.sweep

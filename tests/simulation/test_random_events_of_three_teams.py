@@ -7,19 +7,19 @@ from datetime import date
 
 import pytest
 
-from tests.life.mutants import source_with
-from tests.life.processes import ROOT, environment
+from tests.simulation.support.mutants import source_with
+from tests.simulation.support.processes import ROOT, environment
 
 
 def simulate(seed, words, source=ROOT / "operator"):
-    command = [sys.executable, "-m", "tests.life.three_teams", str(seed), *words.split()]
+    command = [sys.executable, "-m", "tests.simulation.support.three_teams", str(seed), *words.split()]
     return subprocess.run(command, cwd=ROOT, env=environment(source), capture_output=True, text=True)
 
 
 def run_to_the_end(seed, words):
     """Returns what the simulation has counted."""
     done = simulate(seed, words)
-    command = f"PYTHONHASHSEED=0 python -m tests.life.three_teams {seed} {words}"
+    command = f"PYTHONHASHSEED=0 python -m tests.simulation.support.three_teams {seed} {words}"
     assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
     return json.loads(done.stdout.splitlines()[-1])
 

@@ -6,7 +6,7 @@ from types import ModuleType
 
 import pytest
 
-from tests.life import assertions
+from tests.simulation.support import assertion_counts
 from tests.life.discovery import FOLDER, functions_in, scenes_of
 
 
@@ -71,9 +71,9 @@ def test_no_scene_a_repeated_name_and_an_unused_pattern_are_errors(count, patter
 
 def test_an_invariant_counts_only_when_it_is_evaluated(tmp_path):
     (path := tmp_path / "new.py").write_text("def check(cases):\n    for case in cases:\n        assert case > 0")
-    assertions.CountingLoader("new", str(path)).exec_module(module := ModuleType("new"))
+    assertion_counts.CountingLoader("new", str(path)).exec_module(module := ModuleType("new"))
     module.check([])
-    assert assertions.COUNTS["new.py:3: case > 0"] == 0
+    assert assertion_counts.COUNTS["new.py:3: case > 0"] == 0
     with pytest.raises(AssertionError):
         module.check([1, 0])
-    assert assertions.COUNTS["new.py:3: case > 0"] == 2
+    assert assertion_counts.COUNTS["new.py:3: case > 0"] == 2

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.life.clock import MINUTE, ProcessClock
+from tests.simulation.support.clock import MINUTE, ProcessClock
 
 clock = ProcessClock(1)
 
@@ -24,10 +24,10 @@ from cinderbank.kube.paths import object_path  # noqa: E402
 from cinderbank.mappings import deep_merge  # noqa: E402
 from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
-from tests.life.cluster import copied  # noqa: E402
-from tests.life.memo import remember_results  # noqa: E402
-from tests.life.site import Site  # noqa: E402
-from tests.life.team import Team  # noqa: E402
+from tests.simulation.support.cluster import copied  # noqa: E402
+from tests.simulation.support.cached_functions import remember_results  # noqa: E402
+from tests.simulation.support.site import Site  # noqa: E402
+from tests.simulation.support.team import Team  # noqa: E402
 
 KINDS = ("BackupBank", "VolumeBackup", "VolumeRestore", "BankCheck", "VolumeBackupPolicy", "RecoveryPoint")
 SCENES = []

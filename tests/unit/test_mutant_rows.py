@@ -4,10 +4,11 @@ import ast
 
 import pytest
 
-from tests.life import test_life, test_three_teams
-from tests.life.mutants import SOURCE, mutated
+from tests.simulation import test_random_events_of_one_team
+from tests.simulation import test_random_events_of_three_teams
+from tests.simulation.support.mutants import SOURCE, mutated
 
-ROWS = test_life.MUTANTS | test_life.STALE_MUTANTS | test_three_teams.MUTANTS
+ROWS = test_random_events_of_one_team.MUTANTS | test_random_events_of_one_team.STALE_MUTANTS | test_random_events_of_three_teams.MUTANTS
 
 
 @pytest.mark.parametrize("name", ROWS)

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from tests.life import other_site
+from tests.simulation.support.one_team import other_site
 from tests.stage import cluster_bank, runbook
 from tests.stage.docs import block_under
 from tests.stage.operator_process import ROOT

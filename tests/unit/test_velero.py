@@ -1,4 +1,4 @@
-"""The temporary objects of a transfer carry Velero's exclusion label. tests/life/velero_labels.py covers the others."""
+"""The temporary objects of a transfer carry Velero's exclusion label. tests/simulation/scenarios/test_velero_labels.py covers the others."""
 
 from contextlib import closing
 from types import SimpleNamespace

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.client.cluster import condition
 from cinderbank.kube.paths import kind_path
-from tests.life.team import DISKS
+from tests.simulation.support.team import DISKS
 
 EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 LONGEST_EXPIRED = timedelta(days=2)

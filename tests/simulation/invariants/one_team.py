@@ -14,12 +14,12 @@ from cinderbank.client.cluster import condition, title
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
-from tests.life.clock import HOUR
-from tests.life.cluster import CLAIM_PROTECTION
-from tests.life.expiry import Expiry
-from tests.life.jobs import read
-from tests.life.site import RUNS
-from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE
+from tests.simulation.support.clock import HOUR
+from tests.simulation.support.cluster import CLAIM_PROTECTION
+from tests.simulation.invariants.expiry import Expiry
+from tests.simulation.support.jobs import read
+from tests.simulation.support.site import RUNS
+from tests.simulation.support.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE
 
 RPO = timedelta(hours=26)
 LONGEST_UNNAMED = timedelta(seconds=30)

@@ -9,7 +9,7 @@ import re
 from datetime import datetime
 
 from cinderbank.kube.paths import persistent_volume_path
-from tests.life.team import GROUPS, MAX_RUNS_BACK, SITE
+from tests.simulation.support.team import GROUPS, MAX_RUNS_BACK, SITE
 
 PLAN_ROW = re.compile(r" (\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ) +([0-9A-Z]{26}) ")
 SYNC_MAY_BEGIN = "The sync may begin"

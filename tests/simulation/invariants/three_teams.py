@@ -7,9 +7,9 @@ import math
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from tests.life.clock import DAY, HOUR, MINUTE, START
-from tests.life.three_teams.runbook import PROPERTIES, Runbook
-from tests.life.three_teams.site import (
+from tests.simulation.support.clock import DAY, HOUR, MINUTE, START
+from tests.simulation.support.three_teams.runbook import PROPERTIES, Runbook
+from tests.simulation.support.three_teams.site import (
     BANK,
     MAIN_BUCKET,
     OBJECTIVE_SECONDS,

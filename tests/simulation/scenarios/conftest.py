@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.life.processes import ROOT, environment
+from tests.simulation.support.processes import ROOT, environment
 
 
 class Player:
@@ -16,7 +16,7 @@ class Player:
         self.child = None
 
     def play(self, scene):
-        command = [sys.executable, "-m", "tests.life.scenes"]
+        command = [sys.executable, "-m", "tests.simulation.support.scenario_runner"]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
         self.child = self.child or subprocess.Popen(command, cwd=ROOT, env=environment(), process_group=0, **pipes)
         try:
@@ -29,7 +29,7 @@ class Player:
             raise
         assert json.loads(answer)["scene"] == scene
         if failure := json.loads(answer)["failure"]:
-            pytest.fail(f"PYTHONHASHSEED=0 python -m tests.life.scenes {scene}\n{failure}", pytrace=False)
+            pytest.fail(f"PYTHONHASHSEED=0 python -m tests.simulation.support.scenario_runner {scene}\n{failure}", pytrace=False)
 
     def close(self):
         if self.child:

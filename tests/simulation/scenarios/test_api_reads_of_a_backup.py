@@ -1,4 +1,4 @@
-"""Scenes about what a backup reads again: little while nothing changes, and all that matters while no watch works."""
+"""Scenarios about what a backup reads again: little while nothing changes, and all that matters while no watch works."""
 
 import itertools
 from collections import Counter
@@ -7,9 +7,9 @@ from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path, persistent_volume_path, secret_path
 from tests.fakes.faults import Crash
-from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster import plural_of
-from tests.life.shared_cluster import SECRETS, SharedCluster
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.cluster import plural_of
+from tests.simulation.support.shared_cluster import SECRETS, SharedCluster
 
 BANK, BACKUP = "BackupBank", "VolumeBackup"
 RESTORE = "VolumeRestore"
@@ -98,7 +98,7 @@ def _count_commits(site):
     return sum(key.startswith("production/team/sites/site-a/seals/") for key in site.stores["backups"].objects)
 
 
-def a_backup_needs_few_requests(site):
+def test_a_backup_needs_few_requests(site):
     reconciliations = _record_requests(site)
     _create_backup(site)
     site.run(MINUTE)
@@ -114,7 +114,7 @@ def a_backup_needs_few_requests(site):
     assert total.total() <= 67, total  # tests/unit/kube/test_jobs.py counts those for the Job
 
 
-def a_restart_after_any_reconciliation_loses_nothing(site):
+def test_a_restart_after_any_reconciliation_loses_nothing(site):
     """Each backup has one restart, a reconciliation later than that of the one before."""
     for number in itertools.count(1):
         name = f"restart-{number}"
@@ -129,7 +129,7 @@ def a_restart_after_any_reconciliation_loses_nothing(site):
     assert number > 12
 
 
-def a_restart_after_any_reconciliation_keeps_one_reservation(site):
+def test_a_restart_after_any_reconciliation_keeps_one_reservation(site):
     """The same for restores, through Glance."""
     [backup] = site.all(BACKUP)
     for number in itertools.count(1):
@@ -163,14 +163,14 @@ def _run_with_restart(site, number, kind=BACKUP):
     return len(reconciled) >= number
 
 
-def a_backup_ends_although_the_operator_dies_after_every_step(site):
+def test_a_backup_ends_although_the_operator_dies_after_every_step(site):
     _create_backup(site)
     _run_with_restarts(site, BACKUP)
     assert _status(site)["phase"] == "Completed" and _count_commits(site) == 2
     assert len(site.cloud.volumes) == 1 and not site.cloud.snapshots and not site.cloud.images
 
 
-def a_restore_ends_although_the_operator_dies_after_every_step(site):
+def test_a_restore_ends_although_the_operator_dies_after_every_step(site):
     [backup] = site.all(BACKUP)
     source = {"backupRef": {"name": backup["metadata"]["name"]}}
     target = {"persistentVolumeClaim": {"name": "now", "mode": "Reserve"}}
@@ -191,7 +191,7 @@ def _run_with_restarts(site, kind):
     site.run(5 * MINUTE)
 
 
-def a_wait_for_a_slot_is_no_attempt(site):
+def test_a_wait_for_a_slot_is_no_attempt(site):
     site.faults.fail_next("start_job", Unavailable("all slots are in use", reason="NoTransferSlot"), times=2)
     _create_backup(site)
     site.run(MINUTE)
@@ -200,17 +200,17 @@ def a_wait_for_a_slot_is_no_attempt(site):
     assert (status["phase"], status["transferAttempt"]) == ("Completed", 1)
 
 
-def an_unreported_cancel_prevents_the_job(site):
+def test_an_unreported_cancel_prevents_the_job(site):
     _back_up_with(site, lambda: _cancel(site), _in_phase("Imaging"))
     assert _status(site)["phase"] == "Canceled" and not _status(site).get("transferAttempt")
 
 
-def an_unreported_cancel_prevents_the_commit(site):
+def test_an_unreported_cancel_prevents_the_commit(site):
     _back_up_with(site, lambda: _cancel(site), _in_phase("Transferring"))
     assert _status(site)["phase"] == "Canceled" and _count_commits(site) == 1
 
 
-def an_unreported_edit_of_the_bank_prevents_the_job(site):
+def test_an_unreported_edit_of_the_bank_prevents_the_job(site):
     def edit_and_check():
         _edit_bank(site)
         site.jobs["transfer"].seconds_of = require_genuine
@@ -222,7 +222,7 @@ def an_unreported_edit_of_the_bank_prevents_the_job(site):
     _back_up_with(site, edit_and_check, _in_phase("Imaging"))
 
 
-def an_unreported_deletion_of_the_bank_prevents_the_commit(site):
+def test_an_unreported_deletion_of_the_bank_prevents_the_commit(site):
     def hold_and_delete():
         path = object_path(BANK, "team", "cluster")
         site.kube.merge_patch(path, {"metadata": {"finalizers": ["example.org/hold"]}})
@@ -232,7 +232,7 @@ def an_unreported_deletion_of_the_bank_prevents_the_commit(site):
     assert _count_commits(site) == 1
 
 
-def an_unreported_deselection_prevents_the_session(site):
+def test_an_unreported_deselection_prevents_the_session(site):
     def deselect():
         site.edit("ClusterBackupBank", "", namespaceSelector={"matchLabels": {"backup": "yes"}})
 
@@ -240,7 +240,7 @@ def an_unreported_deselection_prevents_the_session(site):
     assert not _status(site).get("intents") and _count_commits(site) == 1
 
 
-def a_lost_session_prevents_the_job(site):
+def test_a_lost_session_prevents_the_job(site):
     def lose_session():
         site.stores["backups"].delete_many([key for key in site.stores["backups"].objects if "/intents/" in key])
 
@@ -249,7 +249,7 @@ def a_lost_session_prevents_the_job(site):
     assert len(site.cloud.volumes) == 1 and not site.cloud.snapshots
 
 
-def a_job_gets_the_keys_of_a_changed_secret(site):
+def test_a_job_gets_the_keys_of_a_changed_secret(site):
     def rotate():
         site.add_secret(site.operator_namespace, "bank", {**SECRETS["bank"], "access-key-id": b"new"})
 
@@ -259,7 +259,7 @@ def a_job_gets_the_keys_of_a_changed_secret(site):
     assert access.bank.credentials.access_key == "new"
 
 
-def a_reported_cancel_takes_effect_at_once(site):
+def test_a_reported_cancel_takes_effect_at_once(site):
     site.jobs["transfer"].seconds_of = lambda request: HOUR
     _create_backup(site)
     site.run(MAX_AGE_SECONDS / 2)
@@ -269,7 +269,7 @@ def a_reported_cancel_takes_effect_at_once(site):
     assert not site.jobs["transfer"].running
 
 
-def an_unreported_cancel_ends_a_long_job(site):
+def test_an_unreported_cancel_ends_a_long_job(site):
     site.jobs["transfer"].seconds_of = lambda request: HOUR
     _create_backup(site)
     site.run(MINUTE)
@@ -290,9 +290,9 @@ def _continues_when_back(site, secret):
     assert _status(site)["phase"] != "Pending", _status(site)
 
 
-def a_backup_continues_within_a_minute_when_the_cluster_has_cloud_credentials_again(site):
+def test_a_backup_continues_within_a_minute_when_the_cluster_has_cloud_credentials_again(site):
     _continues_when_back(site, "openstack")
 
 
-def a_backup_continues_within_a_minute_when_the_cluster_has_s3_credentials_again(site):
+def test_a_backup_continues_within_a_minute_when_the_cluster_has_s3_credentials_again(site):
     _continues_when_back(site, "bank")

@@ -1,4 +1,4 @@
-"""Scenes of the `bank` commands with -A, and of the move of a ClusterBackupBank to another bucket.
+"""Scenarios of the `bank` commands with -A, and of the move of a ClusterBackupBank to another bucket.
 
 The namespaces `team` and `shop` are served. `gone` was deleted, and has left its bank.
 """
@@ -13,12 +13,14 @@ from textwrap import dedent
 
 from cinderbank.kube.paths import object_path, secret_path
 from tests.fakes.s3_server import serving
-from tests.life import cluster_commands
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster import SPECS, with_defaults
-from tests.life.cluster_commands import BANK, PARENT, POLICY
-from tests.life.shared_cluster import SPEC
-from tests.life.shell import Shell
+from tests.simulation.scenarios import test_cluster_bank_commands
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.cluster import SPECS, with_defaults
+from tests.simulation.scenarios.test_cluster_bank_commands import BANK, PARENT, POLICY
+from tests.simulation.support.shared_cluster import SPEC
+from tests.simulation.support.shell import Shell
+import pytest
+import shutil
 
 DOCS = Path(__file__).parents[2] / "docs"
 BACKUP = "VolumeBackup"
@@ -26,7 +28,7 @@ NAMESPACES = ["gone", "shop", "team"]
 
 
 def prepare(clock, folder):
-    site = cluster_commands.prepare(clock, folder)
+    site = test_cluster_bank_commands.prepare(clock, folder)
     site.add_pvc("gone", "data", "archive")
     site.run(30)
     site.back_up_all()
@@ -67,7 +69,7 @@ def _blocks(page, heading):
     return [dedent(each) for each in re.findall(r"^ *```(?:ba)?sh\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)]
 
 
-def served_and_unserved_banks_are_listed_and_measured(site):
+def test_served_and_unserved_banks_are_listed_and_measured(site):
     with _buckets(site):
         header, *rows = site.admin("bank list -A").out.splitlines()
         assert header.startswith("NAMESPACE")
@@ -85,7 +87,7 @@ def served_and_unserved_banks_are_listed_and_measured(site):
         assert "cluster" in site.admin("bank list -A --bank clutser", 64).text
 
 
-def the_status_and_the_bucket_make_up_for_each_other(site):
+def test_the_status_and_the_bucket_make_up_for_each_other(site):
     with _buckets(site):
         status = site.kube.objects[object_path(PARENT, "", "cluster")]["status"]
         outdated = {"status": status | {"unservedBanks": ["wiped"]}}
@@ -95,7 +97,7 @@ def the_status_and_the_bucket_make_up_for_each_other(site):
         assert list(banks) == [*NAMESPACES, "wiped"] and banks["wiped"]["error"]["reason"] == "BankNotFound"
 
 
-def the_own_bank_of_a_team_is_never_opened(site):
+def test_the_own_bank_of_a_team_is_never_opened(site):
     with _buckets(site), serving() as other:
         site.add_namespace("gone")
         site.create(BANK, "gone", "cluster", SPEC["bank"] | {"s3": SPEC["bank"]["s3"] | {"endpoint": other.url}})
@@ -104,7 +106,7 @@ def the_own_bank_of_a_team_is_never_opened(site):
         assert not other.requests
 
 
-def a_check_goes_on_after_a_failure_and_finds_vanished_backups(site):
+def test_a_check_goes_on_after_a_failure_and_finds_vanished_backups(site):
     with _buckets(site):
         site.edit(PARENT, "", policy={"exclude": {"matchLabels": {"backup": "none"}}})
         site.add_pvc("cache", "pages", "html", {"backup": "none"})
@@ -121,7 +123,7 @@ def a_check_goes_on_after_a_failure_and_finds_vanished_backups(site):
         assert codes == {"cache": 0, "gone": 66, "shop": 1, "team": 0}
 
 
-def the_key_of_all_banks_is_rotated_as_in_the_manual(site):
+def test_the_key_of_all_banks_is_rotated_as_in_the_manual(site):
     add, remove = _blocks("encryption.md", "All banks of a ClusterBackupBank")
     with _buckets(site):
         [old_id] = _by_namespace(site, "bank key list -A")["gone"]["ours"]
@@ -139,7 +141,7 @@ def the_key_of_all_banks_is_rotated_as_in_the_manual(site):
             assert bank["retired"] == [old_id] and all(each["opened"] for each in bank["dataKeys"]), bank
 
 
-def all_banks_are_copied_into_another_cluster_bank(site):
+def test_all_banks_are_copied_into_another_cluster_bank(site):
     with _buckets(site) as s3:
         site.install("offsite", bank={"s3": {"bucket": "second", "endpoint": s3.url}}, policy=None)
         assert "several" in site.admin("bank list -A", 64).text
@@ -165,7 +167,9 @@ def _backup_ids(site):
     return {each["status"]["backupID"] for each in site.all(BACKUP)}
 
 
-def a_move_to_another_bucket_keeps_the_settings_and_the_retention(site):
+@pytest.mark.nightly
+@pytest.mark.skipif(not shutil.which("jq"), reason="the commands of the manual need jq")
+def test_a_move_to_another_bucket_keeps_the_settings_and_the_retention(site):
     shell, (save_and_copy, stop_and_compare, create, verify) = _begin_move(site)
     with _buckets(site):
         site.edit(PARENT, "", policy={"retention": {"keepLast": 4, "keepMonthly": 12}, "drill": {"interval": "720h"}})
@@ -219,7 +223,8 @@ def _of_default_policy(site):
     return found
 
 
-def a_move_stops_before_an_incomplete_copy_is_used(site):
+@pytest.mark.skipif(not shutil.which("jq"), reason="the commands of the manual need jq")
+def test_a_move_stops_before_an_incomplete_copy_is_used(site):
     shell, (save_and_copy, stop_and_compare, _, _) = _begin_move(site)
     with _buckets(site):
         shell.is_synced = lambda key: "/gone/" not in key

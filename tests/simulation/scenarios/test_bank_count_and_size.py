@@ -1,4 +1,4 @@
-"""Scenes of the figures of a bank: the number of its backups, its size, and whether a team owns it."""
+"""Scenarios of the figures of a bank: the number of its backups, its size, and whether a team owns it."""
 
 from dataclasses import replace
 
@@ -7,7 +7,8 @@ from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ports.jobs import GcEnded
-from tests.life.shared_cluster import SPEC, SharedCluster
+from tests.simulation.support.shared_cluster import SPEC, SharedCluster
+import pytest
 
 PARENT, BANK, POLICY, BACKUP = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy", "VolumeBackup"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}, "deletionPolicy": "Delete"}
@@ -66,7 +67,7 @@ def _collect_garbage(site):
     assert _status(site)["maintenance"]["lastRunTime"] > last
 
 
-def the_counts_follow_a_backup_and_its_deletion(site):
+def test_the_counts_follow_a_backup_and_its_deletion(site):
     site.edit(PARENT, "", bank={"catalog": {"suspend": True}})
     site.run(10)
     validated = _status(site)["lastValidationTime"]
@@ -80,7 +81,8 @@ def the_counts_follow_a_backup_and_its_deletion(site):
     assert _status(site)["lastValidationTime"] == validated
 
 
-def a_count_is_repeated_after_an_outage_and_a_restart(site):
+@pytest.mark.sweep
+def test_a_count_is_repeated_after_an_outage_and_a_restart(site):
     site.edit(PARENT, "", bank={"catalog": {"suspend": True}})
     site.run(10)
     store = site.stores["backups"]
@@ -115,7 +117,7 @@ def _sync(site, request):
     assert _status(site)["catalog"]["observedRequest"] == request
 
 
-def a_sync_counts_what_others_have_changed(site):
+def test_a_sync_counts_what_others_have_changed(site):
     _back_up(site, "first", "second")
     site.run(60)
     _delete_outside_the_cluster(site, "first")
@@ -123,7 +125,7 @@ def a_sync_counts_what_others_have_changed(site):
     assert _status(site)["counts"]["backups"] == _status(site)["catalog"]["backups"] == 1
 
 
-def an_idle_bank_is_not_counted(site):
+def test_an_idle_bank_is_not_counted(site):
     _back_up(site, "first")
     site.run(60)
     lists = _record_lists(site)
@@ -133,7 +135,8 @@ def an_idle_bank_is_not_counted(site):
     assert len(lists) == 2, "one of the catalog, and one that compares the VolumeBackups with the bank"
 
 
-def a_run_is_counted_once_a_minute(site):
+@pytest.mark.sweep
+def test_a_run_is_counted_once_a_minute(site):
     for number in range(8):
         site.add_pvc("team", f"data-{number}")
     site.run(10)
@@ -143,7 +146,7 @@ def a_run_is_counted_once_a_minute(site):
     assert len(lists) <= 4, lists
 
 
-def the_size_includes_the_data_of_a_deleted_backup(site):
+def test_the_size_includes_the_data_of_a_deleted_backup(site):
     assert _status(site)["size"]["currentBytes"] == _actual_bytes(site)
     _back_up(site, "first", "second")
     assert "size" not in _status(site), "it was measured while the bank was empty"
@@ -157,7 +160,8 @@ def the_size_includes_the_data_of_a_deleted_backup(site):
     assert status["counts"]["storedBytes"] == 0
 
 
-def a_garbage_collection_without_a_size_keeps_the_last_one(site):
+@pytest.mark.sweep
+def test_a_garbage_collection_without_a_size_keeps_the_last_one(site):
     _back_up(site, "first")
     _collect_garbage(site)
     size = _status(site)["size"]
@@ -179,7 +183,7 @@ def _team_owned(site):
     return owned
 
 
-def only_what_the_administrator_controls_is_not_a_teams_own(site):
+def test_only_what_the_administrator_controls_is_not_a_teams_own(site):
     site.edit(PARENT, "", namespaceSelector={"matchLabels": None})
     site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None, namespaceSelector=_selector(site))
     site.add_namespace("other")

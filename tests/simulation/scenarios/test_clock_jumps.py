@@ -1,4 +1,4 @@
-"""Scenes in which the operator's clock is ahead for some minutes, and is then corrected."""
+"""Scenarios in which the operator's clock is ahead for some minutes, and is then corrected."""
 
 from datetime import timedelta
 from functools import partial
@@ -6,9 +6,10 @@ from functools import partial
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
-from tests.life.clock import DAY, HOUR, MINUTE, START
-from tests.life.cluster_bank import BACKUP, BANK, PARENT, POLICY
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.support.clock import DAY, HOUR, MINUTE, START
+from tests.simulation.scenarios.test_cluster_bank import BACKUP, BANK, PARENT, POLICY
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 
 def prepare(clock, folder):
@@ -58,7 +59,7 @@ def _phases(site):
     return {each["metadata"]["name"][-10:]: each["status"]["phase"] for each in site.all(BACKUP)}
 
 
-def a_failure_after_a_jump_is_reported(site):
+def test_a_failure_after_a_jump_is_reported(site):
     _jump(site, 30, store_refuses=True)
     _fail(site)
     _run_until(site, 0)
@@ -66,7 +67,8 @@ def a_failure_after_a_jump_is_reported(site):
     assert _reasons(site, "BackupsSucceeded", "Ready") == ["BackupsFailed"] * 2
 
 
-def a_backup_that_ended_during_the_jump_does_not_meet_the_rpo_for_a_month(site):
+@pytest.mark.sweep
+def test_a_backup_that_ended_during_the_jump_does_not_meet_the_rpo_for_a_month(site):
     _jump(site, 30, store_refuses=False)
     assert site.all(BACKUP)[-1]["status"]["completionTime"].startswith("2027-02")
     _fail(site)
@@ -76,7 +78,8 @@ def a_backup_that_ended_during_the_jump_does_not_meet_the_rpo_for_a_month(site):
     assert site.reason(PARENT, "", condition="Protected") != "YoungEnough"
 
 
-def a_backup_that_ended_during_the_jump_displaces_no_later_one(site):
+@pytest.mark.sweep
+def test_a_backup_that_ended_during_the_jump_displaces_no_later_one(site):
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}})
     _jump(site, 30, store_refuses=False)
     _run_until(site, 2)
@@ -85,7 +88,8 @@ def a_backup_that_ended_during_the_jump_displaces_no_later_one(site):
     assert site.get(BANK, "shop")["status"]["counts"]["newestBackupID"] == newest["status"]["backupID"]
 
 
-def a_failure_during_the_jump_is_over_with_the_next_backup(site):
+@pytest.mark.sweep
+def test_a_failure_during_the_jump_is_over_with_the_next_backup(site):
     _fail(site)
     _jump(site, 30, store_refuses=False)
     site.jobs["transfer"].failure_of = lambda request: None
@@ -94,7 +98,8 @@ def a_failure_during_the_jump_is_over_with_the_next_backup(site):
     assert _reasons(site, "BackupsSucceeded", "RetentionApplied") == ["Completed", "Applied"]
 
 
-def the_night_of_the_false_date_gets_its_own_backup(site):
+@pytest.mark.sweep
+def test_the_night_of_the_false_date_gets_its_own_backup(site):
     site.edit(PARENT, "", policy={"retention": {"keepLast": 9}})
     _jump(site, 2, store_refuses=True)
     _run_until(site, 1)

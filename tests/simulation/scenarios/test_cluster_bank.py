@@ -1,12 +1,13 @@
-"""Scenes of a ClusterBackupBank: which PVCs it protects, what it reports, and that it deletes no backup."""
+"""Scenarios of a ClusterBackupBank: which PVCs it protects, what it reports, and that it deletes no backup."""
 
 from collections import Counter
 
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, pvc_path
-from tests.life.clock import HOUR
-from tests.life.shared_cluster import SPEC, SharedCluster
+from tests.simulation.support.clock import HOUR
+from tests.simulation.support.shared_cluster import SPEC, SharedCluster
+import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"
@@ -51,7 +52,8 @@ def _roll_back(site):
     return _restore(site, "data", mode="Replace", oldVolume=site.plane.volume_of("data")["metadata"]["name"])
 
 
-def new_namespaces_and_pvcs_are_protected_by_the_next_run(site):
+@pytest.mark.sweep
+def test_new_namespaces_and_pvcs_are_protected_by_the_next_run(site):
     assert _counts(site) == {"protected": 2}, site.summary
     site.edit(PARENT, "", policy={"trigger": None})
     site.add_pvc("late", "data", "new")
@@ -68,7 +70,8 @@ def new_namespaces_and_pvcs_are_protected_by_the_next_run(site):
     assert site.operator._collect_gauges()["cluster_bank_pvcs"]["cluster", "protected"] == 4
 
 
-def an_idle_cluster_bank_only_renews_its_check_time(site):
+@pytest.mark.sweep
+def test_an_idle_cluster_bank_only_renews_its_check_time(site):
     before = {**site.summary}, [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]
     versions = set()
     for _ in range(15):
@@ -79,7 +82,7 @@ def an_idle_cluster_bank_only_renews_its_check_time(site):
     assert (status, [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]) == before
 
 
-def a_team_restores_and_rolls_back_without_naming_a_bank(site):
+def test_a_team_restores_and_rolls_back_without_naming_a_bank(site):
     site.volume("team", "data").content = "damaged"
     _restore(site, "copy")
     _roll_back(site)
@@ -89,7 +92,7 @@ def a_team_restores_and_rolls_back_without_naming_a_bank(site):
     assert _counts(site) == {"protected": 3}, site.summary
 
 
-def a_policy_that_arrives_before_its_bank_is_not_stalled_at_once(site):
+def test_a_policy_that_arrives_before_its_bank_is_not_stalled_at_once(site):
     def is_stalled(namespace):
         return AnyKind(site.get(POLICY, namespace, "db")).holds("Stalled")
 
@@ -104,7 +107,7 @@ def a_policy_that_arrives_before_its_bank_is_not_stalled_at_once(site):
     assert is_stalled("empty")
 
 
-def two_banks_are_no_default(site):
+def test_two_banks_are_no_default(site):
     site.install("second", bank={"s3": {"bucket": "second"}})
     source = {"source": {"persistentVolumeClaim": {"name": "data"}}}
     site.create(BACKUP, "team", "unclear", source)
@@ -114,7 +117,8 @@ def two_banks_are_no_default(site):
     assert site.get(BACKUP, "team", "clear")["status"]["phase"] == "Completed"
 
 
-def the_pvcs_of_a_working_team_policy_are_not_backed_up_twice(site):
+@pytest.mark.sweep
+def test_the_pvcs_of_a_working_team_policy_are_not_backed_up_twice(site):
     site.create(POLICY, "team", "db", _OWN_POLICY)
     site.create(POLICY, "shop", "all", {"schedule": "@daily", "selector": {"remainingPVCs": True}})
     site.run(120)
@@ -128,7 +132,8 @@ def the_pvcs_of_a_working_team_policy_are_not_backed_up_twice(site):
     assert _backups(site)["team/cluster"] == _backups(site)["shop/cluster"] == 2
 
 
-def a_weaker_team_policy_is_reported(site):
+@pytest.mark.sweep
+def test_a_weaker_team_policy_is_reported(site):
     site.edit(PARENT, "", policy={"rpo": "2h", "exclude": {"matchLabels": {"backup": "no"}}})
     site.add_pvc("shop", "cache", "pages", {"backup": "no"})
     site.create(POLICY, "team", "db", _OWN_POLICY | {"schedule": "@yearly"})
@@ -144,7 +149,7 @@ def a_weaker_team_policy_is_reported(site):
     assert site.reason(PARENT, "") == "Validated"
 
 
-def edits_of_children_are_reverted_except_for_the_trigger(site):
+def test_edits_of_children_are_reverted_except_for_the_trigger(site):
     bank = site.get(BANK, "team")["spec"]
     site.edit(BANK, "team", maintenance={"suspend": True}, copyTo={"name": "mine"})
     site.edit(POLICY, "team", suspend=True, trigger="now")
@@ -155,7 +160,7 @@ def edits_of_children_are_reverted_except_for_the_trigger(site):
     assert site.get(POLICY, "shop") and _backups(site) == {"team/cluster": 2, "shop/cluster": 1}, _backups(site)
 
 
-def an_object_of_a_team_is_not_overwritten(site):
+def test_an_object_of_a_team_is_not_overwritten(site):
     site.add_namespace("old")
     own = site.create(BANK, "old", "cluster", SPEC["bank"])
     site.add_pvc("old", "data", "theirs")
@@ -165,7 +170,7 @@ def an_object_of_a_team_is_not_overwritten(site):
     assert _listed(site) == {"old/data": "NoPolicy"}
 
 
-def a_prefix_that_is_a_bank_is_refused(site):
+def test_a_prefix_that_is_a_bank_is_refused(site):
     site.install("nested", bank={"s3": {"prefix": "production/team"}})
     assert site.reason(PARENT, "", "nested", "Stalled") == "PrefixIsBank"
     assert len(site.all(BANK)) == 2
@@ -186,12 +191,13 @@ def _leave_during_a_backup(site, leave):
     assert before < _stored(site) and _backups(site).total() == 3
 
 
-def a_changed_selector_deletes_no_backup(site):
+@pytest.mark.sweep
+def test_a_changed_selector_deletes_no_backup(site):
     _leave_during_a_backup(site, lambda: site.edit(PARENT, "", namespaceSelector={"matchLabels": {"typo": "yes"}}))
     assert site.summary["unservedBanks"] == ["shop", "team"] and _counts(site) == {"skipped": 2}
 
 
-def deleting_the_parent_deletes_no_backup(site):
+def test_deleting_the_parent_deletes_no_backup(site):
     _leave_during_a_backup(site, lambda: site.kube.remove(object_path(PARENT, "", "cluster")))
     assert site.get(PARENT, "") is None
     site.install()
@@ -199,7 +205,8 @@ def deleting_the_parent_deletes_no_backup(site):
     assert site.volume("team", "copy").content == "orders"
 
 
-def outages_expire_no_backup(site):
+@pytest.mark.sweep
+def test_outages_expire_no_backup(site):
     site.edit(PARENT, "", policy={"retention": {"expireGoneAfter": "1h"}})
     site.run(60)
     before, list_all = _stored(site), site.kube.list_all
@@ -222,7 +229,7 @@ def outages_expire_no_backup(site):
     assert not any("goneVolumes" in it["status"] for it in site.all(POLICY))
 
 
-def a_recreated_namespace_finds_its_backups_after_a_grant(site):
+def test_a_recreated_namespace_finds_its_backups_after_a_grant(site):
     for path in [it for it in site.kube.objects if "/namespaces/team" in it]:
         site.kube.drop(path)
     site.run(120)
@@ -236,7 +243,7 @@ def a_recreated_namespace_finds_its_backups_after_a_grant(site):
     assert "trigger" not in site.get(POLICY, "team")["spec"]
 
 
-def a_team_lets_the_default_policy_populate_a_new_pvc(site):
+def test_a_team_lets_the_default_policy_populate_a_new_pvc(site):
     site.edit(POLICY, "team", restore={"emptyIfNone": {"bankID": site.get(BANK, "team")["status"]["bankID"]}})
     site.run(30)
     site.add_pvc("team", "new", dataSourceRef={"apiGroup": "cinderbank.io", "kind": POLICY, "name": "cluster"})
@@ -244,7 +251,7 @@ def a_team_lets_the_default_policy_populate_a_new_pvc(site):
     assert site.volume("team", "new").content == ""
 
 
-def a_backup_of_a_deleted_team_policy_still_counts(site):
+def test_a_backup_of_a_deleted_team_policy_still_counts(site):
     site.edit(PARENT, "", policy={"rpo": "10m"})
     site.run(600)
     site.create(POLICY, "team", "db", _OWN_POLICY | {"trigger": "now"})
@@ -254,7 +261,8 @@ def a_backup_of_a_deleted_team_policy_still_counts(site):
     assert _listed(site) == {"shop/data": "TooOld"}, site.summary
 
 
-def copies_go_to_another_cluster_bank(site):
+@pytest.mark.sweep
+def test_copies_go_to_another_cluster_bank(site):
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
     site.run(120)
     assert "gets no copies" in site.summary["problems"][0]["message"]
@@ -266,7 +274,7 @@ def copies_go_to_another_cluster_bank(site):
     assert site.volume("team", "copy").content == "orders"
 
 
-def a_full_quota_allows_one_rollback(site):
+def test_a_full_quota_allows_one_rollback(site):
     quota = {"metadata": {"name": "storage"}, "spec": {"hard": {"requests.storage": "1Gi"}}}
     site.kube.create(f"{namespace_path('team')}/resourcequotas", quota)
     assert _roll_back(site) != "NamespaceQuotaExceeded"
@@ -274,7 +282,8 @@ def a_full_quota_allows_one_rollback(site):
     assert len(site.cloud.volumes) == 3 and not site.kube.get(pvc_path("team", "later"))
 
 
-def namespaces_share_the_transfer_slots(site):
+@pytest.mark.sweep
+def test_namespaces_share_the_transfer_slots(site):
     site.jobs["transfer"].pod_problem = "no node"
     for number in range(20):
         site.add_pvc(f"team-{number % 5}", f"data-{number}")
@@ -288,7 +297,8 @@ def namespaces_share_the_transfer_slots(site):
     assert _counts(site) == {"protected": 22}, site.summary
 
 
-def runs_that_are_due_together_are_staggered(site):
+@pytest.mark.sweep
+def test_runs_that_are_due_together_are_staggered(site):
     for number in range(40):
         site.add_pvc(f"team-{number % 4}", f"data-{number}")
     site.edit(PARENT, "", policy={"trigger": None})
@@ -305,7 +315,7 @@ def runs_that_are_due_together_are_staggered(site):
     assert _counts(site) == {"protected": 42} and _backups(site).total() == 2 + 42 + 1, _backups(site)
 
 
-def the_default_policy_follows_a_teams_policy_at_once(site):
+def test_the_default_policy_follows_a_teams_policy_at_once(site):
     def selected_by_default():
         site.run(5)
         return site.get(POLICY, "team")["status"]["volumesSelected"]

@@ -1,4 +1,4 @@
-"""Scenes of the CLI with a ClusterBackupBank: for a team that has only the role `edit`, and for an administrator."""
+"""Scenarios of the CLI with a ClusterBackupBank: for a team that has only the role `edit`, and for an administrator."""
 
 import io
 import json
@@ -10,8 +10,9 @@ import yaml
 
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, pvc_path, secret_path
 from tests.fakes.s3_server import serving
-from tests.life.clock import DAY
-from tests.life.shared_cluster import SPEC, SharedCluster
+from tests.simulation.support.clock import DAY
+from tests.simulation.support.shared_cluster import SPEC, SharedCluster
+import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 OPERATOR = {
@@ -105,7 +106,7 @@ def _init(s3, prefix):
     return f"init --cluster --site site-b {location} --set s3.credentialsSecretRef.name=bank"
 
 
-def a_team_backs_up_and_restores(site):
+def test_a_team_backs_up_and_restores(site):
     name = site.team("backup --pvc data").out.strip()
     site.team(f"cancel {name}")
     site.team(f"wait {name}", 1)
@@ -123,7 +124,8 @@ def a_team_backs_up_and_restores(site):
     assert not site.refused, site.refused
 
 
-def a_team_rolls_back_and_undoes(site):
+@pytest.mark.sweep
+def test_a_team_rolls_back_and_undoes(site):
     site.volume("team", "data").content = "newer"
     assert "an administrator deletes" in site.team("rollback --pvc data --yes --wait").text
     assert site.volume("team", "data").content == "orders"
@@ -143,7 +145,7 @@ def a_team_rolls_back_and_undoes(site):
     assert not site.refused, site.refused
 
 
-def a_team_runs_the_default_policy_but_cannot_change_it(site):
+def test_a_team_runs_the_default_policy_but_cannot_change_it(site):
     assert "would revert" in site.team("schedule --name cluster --keep-last 1 --yes", 64).text
     assert "no other policy selects" in site.team("schedule --name cluster --now").text
     site.run(120)
@@ -153,7 +155,8 @@ def a_team_runs_the_default_policy_but_cannot_change_it(site):
     assert not site.refused, site.refused
 
 
-def a_team_keeps_the_defaults_of_its_own_bank(site):
+@pytest.mark.sweep
+def test_a_team_keeps_the_defaults_of_its_own_bank(site):
     def references():
         spec = yaml.safe_load(site.team("schedule -l app=db -o yaml").out)["spec"]["template"]["spec"]
         return spec["bankRef"]["name"], spec["cloudCredentialsRef"]
@@ -170,7 +173,7 @@ def a_team_keeps_the_defaults_of_its_own_bank(site):
         assert site.get(POLICY, "team", "db")["spec"]["template"]["spec"]["cloudCredentialsRef"].keys() == fields
 
 
-def commands_that_need_secrets_tell_a_team_why(site):
+def test_commands_that_need_secrets_tell_a_team_why(site):
     codes = {"init": 64, "doctor": 0, "bank list": 66, "logs data": 0, "backup --all-volumes": 66}
     for line, code in (
         codes | {"backup --server web": 64, "schedule --server web": 64, "restore --server *": 64}
@@ -183,7 +186,7 @@ def commands_that_need_secrets_tell_a_team_why(site):
     assert "ask an administrator" not in site.admin("describe bank/cluster").out.lower()
 
 
-def an_administrator_ignores_the_spec_of_a_child(site):
+def test_an_administrator_ignores_the_spec_of_a_child(site):
     with _store(site), serving() as other:
         site.edit(BANK, "team", s3={"endpoint": other.url})
         assert "team/data" in site.admin("bank list").out
@@ -193,7 +196,7 @@ def an_administrator_ignores_the_spec_of_a_child(site):
     assert "bucket/production/*/sites/site-a/*" in site.admin("bank policy --bank cluster").out
 
 
-def an_administrator_finds_and_prunes_an_unserved_bank(site):
+def test_an_administrator_finds_and_prunes_an_unserved_bank(site):
     site.back_up_all()
     for path in [each for each in site.kube.objects if "/namespaces/shop" in each]:
         del site.kube.objects[path]
@@ -216,7 +219,8 @@ def an_administrator_finds_and_prunes_an_unserved_bank(site):
     assert "clusterBanks=true" in site.admin("init --cluster", 64).text
 
 
-def init_creates_the_bank_and_is_safe_to_repeat(site):
+@pytest.mark.sweep
+def test_init_creates_the_bank_and_is_safe_to_repeat(site):
     with _store(site) as s3:
         _uninstall(site)
         site.admin(f"bank key generate {site.folder}/new.key")
@@ -247,7 +251,8 @@ def init_creates_the_bank_and_is_safe_to_repeat(site):
         assert (site.summary["namespaces"], site.get(PARENT, "")["spec"]["policy"]["rpo"]) == (1, "3h")
 
 
-def init_with_now_ends_with_backups(site):
+@pytest.mark.sweep
+def test_init_with_now_ends_with_backups(site):
     with _store(site) as s3:
         _start_afresh(site)
         line = f"{_init(s3, 'new')} --set policy.retention.keepLast=9 --now"
@@ -264,7 +269,8 @@ def init_with_now_ends_with_backups(site):
         assert len(site.all("VolumeBackup")) == 4
 
 
-def init_with_now_fails_if_it_skips_a_volume(site):
+@pytest.mark.sweep
+def test_init_with_now_fails_if_it_skips_a_volume(site):
     with _store(site):
         site.add_pvc("team", "logs", "lines")
         site.back_up_all()
@@ -278,7 +284,8 @@ def init_with_now_fails_if_it_skips_a_volume(site):
         site.admin("init --cluster --now")
 
 
-def init_with_now_also_runs_the_policies_of_teams(site):
+@pytest.mark.sweep
+def test_init_with_now_also_runs_the_policies_of_teams(site):
     with _store(site):
         site.add_pvc("team", "db", "rows", {"app": "db"})
         spec = {"schedule": "@daily", "selector": {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}}
@@ -292,7 +299,8 @@ def init_with_now_also_runs_the_policies_of_teams(site):
         assert policies == {"cluster", "db"}
 
 
-def init_keeps_the_backups_of_an_earlier_cluster_bank(site):
+@pytest.mark.sweep
+def test_init_keeps_the_backups_of_an_earlier_cluster_bank(site):
     def policy():
         return site.get(PARENT, "")["spec"]["policy"]
 
@@ -318,12 +326,14 @@ def init_keeps_the_backups_of_an_earlier_cluster_bank(site):
         assert earlier.isdisjoint(names())
 
 
-def init_points_to_the_move_of_a_bucket(site):
+@pytest.mark.sweep
+def test_init_points_to_the_move_of_a_bucket(site):
     with _store(site):
         assert "docs/copies.md#move-a-clusterbackupbank" in site.admin("init --cluster --bucket moved", 64).text
 
 
-def init_does_not_warn_of_new_banks(site):
+@pytest.mark.sweep
+def test_init_does_not_warn_of_new_banks(site):
     with _store(site) as s3:
         _start_afresh(site)
         site.admin(_init(s3, "new"))
@@ -334,7 +344,8 @@ def init_does_not_warn_of_new_banks(site):
         assert "WARNING" not in text and "The prefix has" not in text, text
 
 
-def init_does_not_warn_of_a_cluster_without_pvcs(site):
+@pytest.mark.sweep
+def test_init_does_not_warn_of_a_cluster_without_pvcs(site):
     with _store(site) as s3:
         site.new_cluster()
         site.add_secret(site.operator_namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
@@ -343,7 +354,8 @@ def init_does_not_warn_of_a_cluster_without_pvcs(site):
         assert site.reason(PARENT, "", condition="Protected") == "NothingSelected" and "WARNING" not in text, text
 
 
-def init_with_now_holds_back_namespaces_with_earlier_backups(site):
+@pytest.mark.sweep
+def test_init_with_now_holds_back_namespaces_with_earlier_backups(site):
     with _store(site) as s3:
         _start_afresh(site)
         site.add_pvc("blog", "data", "posts")
@@ -353,7 +365,8 @@ def init_with_now_holds_back_namespaces_with_earlier_backups(site):
         assert [each["metadata"]["namespace"] for each in site.all("VolumeBackup")] == ["blog"]
 
 
-def init_at_a_recovery_site_needs_the_key(site):
+@pytest.mark.sweep
+def test_init_at_a_recovery_site_needs_the_key(site):
     with _store(site) as s3:
         _uninstall(site)
         assert "itself a bank" in site.admin(_init(s3, "production/team"), 64).text
@@ -364,7 +377,8 @@ def init_at_a_recovery_site_needs_the_key(site):
         assert "administrator" in site.team("backup --pvc data", 66).text
 
 
-def init_names_the_value_of_the_chart(site):
+@pytest.mark.sweep
+def test_init_names_the_value_of_the_chart(site):
     with _store(site) as s3:
         _uninstall(site)
         site.clock.on_sleep = site.clock.advance  # the operator sees nothing

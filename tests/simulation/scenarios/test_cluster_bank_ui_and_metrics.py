@@ -1,4 +1,4 @@
-"""Scenes of the web UI and the metrics with a ClusterBackupBank."""
+"""Scenarios of the web UI and the metrics with a ClusterBackupBank."""
 
 import pytest
 
@@ -11,9 +11,9 @@ from cinderbank.kube.summaries import summarize
 from cinderbank.ui.actions import RestoreForm
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.mutations import MUTATIONS
-from tests.life.cluster import copied
-from tests.life.cluster_bank import PARENT, POLICY, RESTORE
-from tests.life.cluster_bank import prepare as prepare_cluster
+from tests.simulation.support.cluster import copied
+from tests.simulation.scenarios.test_cluster_bank import PARENT, POLICY, RESTORE
+from tests.simulation.scenarios.test_cluster_bank import prepare as prepare_cluster
 
 
 def prepare(clock, folder):
@@ -38,7 +38,7 @@ def _confirm(site, mutation, /, **request):
     return plan
 
 
-def a_team_backs_up_restores_and_rolls_back(site):
+def test_a_team_backs_up_restores_and_rolls_back(site):
     [first] = _backups(site)
     site.volume("team", "data").content = "a mistake"
     _confirm(site, "backup", volume="data")
@@ -55,7 +55,7 @@ def a_team_backs_up_restores_and_rolls_back(site):
     assert _backups(site)[0]["volumeID"] == site.volume("team", "data").id
 
 
-def the_default_policy_can_only_be_run(site):
+def test_the_default_policy_can_only_be_run(site):
     for mutation in ("suspend", "edit"):
         with pytest.raises(InvalidSpec, match="belongs to the cluster"):
             _confirm(site, mutation, name="cluster", form={"keepLast": "1"})
@@ -63,7 +63,7 @@ def the_default_policy_can_only_be_run(site):
     assert len(_backups(site)) == 2
 
 
-def a_default_policy_without_pvcs_reports_no_problem(site):
+def test_a_default_policy_without_pvcs_reports_no_problem(site):
     site.edit(PARENT, "", policy={"rpo": "26h", "drill": {}})
     assert _confirm(site, "protect", name="db", labels="app=db", atOnce=True).lines["Matching PVCs"] == "data"
     site.run(600)
@@ -75,7 +75,7 @@ def a_default_policy_without_pvcs_reports_no_problem(site):
     assert metrics["rpo_met"] is metrics["oldest_recovery_point_timestamp_seconds"] is None, metrics
 
 
-def a_pvc_that_no_policy_knows_is_at_risk(site):
+def test_a_pvc_that_no_policy_knows_is_at_risk(site):
     site.edit(PARENT, "", policy=None)
     site.add_pvc("team", "new", "logs")
     site.run(30)

@@ -5,8 +5,8 @@ import json
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
-from tests.life.clock import MINUTE
-from tests.life.mishaps import BANK, POLICY, RESTORE, Shop
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, Shop
 
 
 def prepare(clock, folder):
@@ -42,12 +42,12 @@ def _fails_and_heals(shop, harm, **spec):
     return failed
 
 
-def a_drill_reports_a_flipped_bit(shop):
+def test_a_drill_reports_a_flipped_bit(shop):
     drill = _fails_and_heals(shop, lambda store, key: store.flip(key, 8 * len(store.objects[key]) - 1), drill=True)
     assert (drill.holds("Verified"), drill.condition("Verified").reason) == (False, "DataCorrupt")
 
 
-def a_policy_says_that_its_drill_found_damage(shop):
+def test_a_policy_says_that_its_drill_found_damage(shop):
     store = shop.site.stores["cinderbank"]
     store.delete_many([key for key in store.objects if f"/chunks/{_backup_ids(shop)[0]}/" in key])
     shop.change(POLICY, "nightly", suspend=False, drill={"maxConcurrent": 2})
@@ -56,7 +56,7 @@ def a_policy_says_that_its_drill_found_damage(shop):
     assert drilled.reason == "DrillFailed" and "missing or corrupt" in drilled.message, drilled
 
 
-def the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(shop):
+def test_the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(shop):
     def results(*options):
         done = shop.site.command("drill", *options, "-o", "json")
         return done.code, {row["claim"] or row["name"]: row["result"] for row in json.loads(done.out)["volumes"]}
@@ -69,6 +69,6 @@ def the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(shop):
     assert results("files", "--bank", "offsite") == (0, {"files": "Passed"})
 
 
-def a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
+def test_a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
     restore = _fails_and_heals(shop, lambda store, key: store.delete_many([key]))
     assert restore.condition("Ready").reason == "BackupDamaged"

@@ -1,4 +1,4 @@
-"""Scenes with `rollback --delta` and `standby --delta`, at a site that has the shop's volumes from a failover."""
+"""Scenarios with `rollback --delta` and `standby --delta`, at a site that has the shop's volumes from a failover."""
 
 from functools import partial
 
@@ -7,12 +7,15 @@ from cinderbank.errors import Conflict, Forbidden, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, JobFailed
 from cinderbank.kube.paths import namespace_path
 from cinderbank.runs.intents import PARENT_TAG, STANDBY_TAG
-from tests.life.claim_commands import Shop
-from tests.life.clock import MINUTE
-from tests.life.forks import in_fork
-from tests.life.messages import mentions
-from tests.life.recovery_site import STANDBY, RecoverySite
-from tests.life.standby import AS_IS, CREATE, _at_every_effect, _back_up, _contents, _data, _synced
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.recovery_site import STANDBY, RecoverySite
+from tests.simulation.scenarios.test_standby import AS_IS, CREATE, _at_every_effect, _back_up, _contents, _data, _synced
+import pytest
+
+pytestmark = pytest.mark.timeout(1800)
 
 prepare = Shop
 ROLLBACK = "rollback", "-l", "app=db", "--yes"
@@ -58,7 +61,7 @@ def _assert_clones(site, old, text):
 
 
 @_with_each_transport
-def a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
+def test_a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
     assert "--delta-from" in site.runs(*ROLLBACK, "--delta-from=wal", code=64).text
     assert "is empty" in site.runs(*ROLLBACK, "--delta-from=", code=64).text
     said = site.runs("rollback", "-l", "app=db", "--delta", "--dry-run").text
@@ -73,7 +76,7 @@ def a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
 
 
 @_with_each_transport
-def a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
+def test_a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
     site.faults.fail_next("clone_volume", Conflict("it is detaching"))
     site.runs(*CREATE, "--delta")
     assert [each.delta_from for each in site.standby.status.volumes] == [each.id for each in old]
@@ -86,7 +89,7 @@ def a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
 
 
 @_with_direct_clones
-def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
+def test_a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
     def unreadable(request):
         is_ceph = hasattr(request.target, "clusters")
         failure = JobFailed(DELTA_NOT_USED if is_ceph else "DeviceFailed", "unreadable", retryable=not is_ceph)
@@ -111,14 +114,14 @@ def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
 
 
 @_with_direct_clones
-def a_fallback_after_the_plan_is_printed(shop, site, old):
+def test_a_fallback_after_the_plan_is_printed(shop, site, old):
     site.cloud.turn_out("volume", "error")
     assert mentions(site.runs(*ROLLBACK, "--delta").text, "all data", "clone")
     assert [each.content for each in _mounted(site)] == _data("third")
 
 
 @_with_direct_clones
-def a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, site, old):
+def test_a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, site, old):
     site.cloud.clone_seconds = 15 * MINUTE
     site.cloud.turn_out("snapshot", "error", times=99)
     site.runs("standby", "--all-pvcs", "--delta")
@@ -129,8 +132,9 @@ def a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, sit
     assert site.reason() == "StandbyNeedsSnapshots" and site.faults.tried.count("clone_volume") == 2
 
 
+@pytest.mark.nightly
 @_with_each_transport
-def killed_at_every_step_of_the_first_fill(shop, site, old):
+def test_killed_at_every_step_of_the_first_fill(shop, site, old):
     site.runs("standby", "--all-pvcs", "--delta")
 
     def play():
@@ -147,7 +151,7 @@ def _is_flattening(site):
 
 
 @_with_snapshots
-def a_rollback_and_its_undo_do_not_wait_for_the_flattening(shop, site, old):
+def test_a_rollback_and_its_undo_do_not_wait_for_the_flattening(shop, site, old):
     site.cloud.flatten_seconds = 20 * MINUTE
     site.runs(*ROLLBACK, "--delta")
     _assert_clones(site, old, "third")
@@ -161,7 +165,7 @@ def a_rollback_and_its_undo_do_not_wait_for_the_flattening(shop, site, old):
 
 
 @_with_snapshots
-def a_rollback_needs_no_more_quota_than_its_volumes(shop, site, old):
+def test_a_rollback_needs_no_more_quota_than_its_volumes(shop, site, old):
     site.cloud.flatten_seconds = MINUTE
     site.cloud.quotas[""] = {"gigabytes": 2 * sum(each.size_gib for each in old)}
     site.runs(*ROLLBACK, "--delta")
@@ -170,7 +174,7 @@ def a_rollback_needs_no_more_quota_than_its_volumes(shop, site, old):
 
 
 @_with_snapshots
-def a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old):
+def test_a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old):
     site.cloud.flatten_seconds = 12 * MINUTE
     site.cloud.quotas[""] = {"snapshots": 2}
     site.runs("standby", "--all-pvcs", "--delta")
@@ -192,7 +196,7 @@ def a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old)
 
 
 @_with_snapshots
-def a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
+def test_a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
     site.cloud.flatten_seconds = MINUTE
     site.runs("standby", "--all-pvcs", "--delta")
     site.until(lambda: _is_flattening(site))
@@ -206,7 +210,7 @@ def a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
 
 
 @_with_snapshots
-def a_standby_reports_a_snapshot_that_keeps_becoming_available(shop, site, old):
+def test_a_standby_reports_a_snapshot_that_keeps_becoming_available(shop, site, old):
     site.runs("standby", "--all-pvcs", "--delta")
     site.until(lambda: len(site.cloud.volumes) == 4, step=0.1)
     site.cloud.flattens_clones = False  # cinder-volume is older than the API
@@ -221,7 +225,7 @@ def a_standby_reports_a_snapshot_that_keeps_becoming_available(shop, site, old):
 
 
 @_with_snapshots
-def a_restore_as_is_is_cleaned_up_only_after_the_flattening(shop, site, old):
+def test_a_restore_as_is_is_cleaned_up_only_after_the_flattening(shop, site, old):
     def cleaned_up():
         restores = [each for each in site.all("VolumeRestore") if each["spec"].get("standby") == "AsIs"]
         return [VolumeRestore(each).holds("CleanedUp") for each in restores]
@@ -237,8 +241,9 @@ def a_restore_as_is_is_cleaned_up_only_after_the_flattening(shop, site, old):
     assert not site.cloud.snapshots and cleaned_up() == [True, True]
 
 
+@pytest.mark.sweep
 @_with_snapshots
-def a_deleted_standby_without_credentials_leaves_a_record_of_its_snapshots(shop, site, old):
+def test_a_deleted_standby_without_credentials_leaves_a_record_of_its_snapshots(shop, site, old):
     site.job_seconds = 10 * MINUTE
     site.runs("standby", "--all-pvcs", "--delta")
     site.run(MINUTE)
@@ -255,8 +260,9 @@ def a_deleted_standby_without_credentials_leaves_a_record_of_its_snapshots(shop,
     assert {each.metadata[STANDBY_TAG] for each in site.cloud.snapshots.values()} == {record["data"]["standby"]}
 
 
+@pytest.mark.sweep
 @_with_snapshots
-def a_standby_clones_directly_if_the_snapshot_cannot_be_used(shop, site, old):
+def test_a_standby_clones_directly_if_the_snapshot_cannot_be_used(shop, site, old):
     def outside_ceph(request):
         snapshot = site.cloud.snapshots.get(request.target.clone_of_snapshot)
         is_first = snapshot is not None and snapshot.volume_id == old[0].id
@@ -280,8 +286,9 @@ def a_standby_clones_directly_if_the_snapshot_cannot_be_used(shop, site, old):
         in_fork(partial(check, why, cause))
 
 
+@pytest.mark.sweep
 @_with_snapshots
-def a_deleted_standby_leaves_no_snapshot_of_an_old_volume(shop, site, old):
+def test_a_deleted_standby_leaves_no_snapshot_of_an_old_volume(shop, site, old):
     def check(policy, is_due):
         site.runs("standby", "--all-pvcs", "--delta", f"--set=deletionPolicy={policy}")
         site.until(is_due, step=0.1)

@@ -1,4 +1,4 @@
-"""Scenes that run the `cinderbank` commands of procedures of the manual, as they are written."""
+"""Scenarios that run the `cinderbank` commands of procedures of the manual, as they are written."""
 
 import json
 import os
@@ -14,19 +14,19 @@ from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.kube.paths import pvc_path
 from tests.fakes.ceph import configured_cluster
 from tests.fakes.s3_server import serving
-from tests.life import cluster_commands
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster_commands import PARENT, POLICY
-from tests.life.cluster_restore import _SerialExecutor
-from tests.life.isolation_site import CheckedJobs
-from tests.life.site import KEYSTONE, SETTINGS
+from tests.simulation.scenarios import test_cluster_bank_commands
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.scenarios.test_cluster_bank_commands import PARENT, POLICY
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import _SerialExecutor
+from tests.simulation.support.isolation_site import CheckedJobs
+from tests.simulation.support.site import KEYSTONE, SETTINGS
 
 DOCS = Path(__file__).parents[2] / "docs"
 BACKUP = "VolumeBackup"
 
 
 def prepare(clock, folder):
-    return cluster_commands.prepare(clock, folder)
+    return test_cluster_bank_commands.prepare(clock, folder)
 
 
 @contextmanager
@@ -68,7 +68,7 @@ def _chunks(site, namespace):
     return [key for key in site.stores["bucket"].objects if f"/{namespace}/" in key and "/chunks/" in key]
 
 
-def a_pause_stops_all_policies_and_its_end_makes_up_for_them(site):
+def test_a_pause_stops_all_policies_and_its_end_makes_up_for_them(site):
     pause, _, resume = _blocks("policies.md", "Pause all backups for maintenance")
     selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
     site.create(POLICY, "team", "db", {"schedule": "@daily", "selector": selector})
@@ -89,7 +89,7 @@ def a_pause_stops_all_policies_and_its_end_makes_up_for_them(site):
         assert len(site.all(BACKUP)) >= before + 2 and site.summary["pvcs"]["protected"] == 2, site.summary
 
 
-def the_backups_of_a_deleted_pvc_are_found_and_freed(site):
+def test_the_backups_of_a_deleted_pvc_are_found_and_freed(site):
     look, delete, _ = _blocks("ownership.md", "Free space")
     site.kube.remove(pvc_path("team", "data"))
     with _reachable_bucket(site):
@@ -102,7 +102,7 @@ def the_backups_of_a_deleted_pvc_are_found_and_freed(site):
         assert rule["Filter"] == {"Prefix": "production/"}
 
 
-def the_backups_of_a_deleted_namespace_are_found_and_freed(site):
+def test_the_backups_of_a_deleted_namespace_are_found_and_freed(site):
     _, delete, unserved = _blocks("ownership.md", "Free space")
     listing, deletion = unserved.splitlines()
     site.back_up_all()
@@ -119,7 +119,7 @@ def the_backups_of_a_deleted_namespace_are_found_and_freed(site):
         assert not _chunks(site, "shop") and _chunks(site, "team")
 
 
-def a_team_drills_a_backup_and_saves_the_result(site):
+def test_a_team_drills_a_backup_and_saves_the_result(site):
     [manifest], [commands] = (_blocks("verification.md", "Drill an older backup", it) for it in ("yaml", "sh"))
     drill = yaml.safe_load(manifest)
     del drill["spec"]["cloudCredentialsRef"]
@@ -129,7 +129,7 @@ def a_team_drills_a_backup_and_saves_the_result(site):
     assert '"reason": "Verified"' in saved and not site.refused, saved
 
 
-def the_retention_of_a_cluster_changes_and_nothing_else(site):
+def test_the_retention_of_a_cluster_changes_and_nothing_else(site):
     [commands] = _blocks("policies.md", "Change the retention of a cluster")
     selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
     site.create(POLICY, "team", "db", {"schedule": "@daily", "selector": selector, "retention": {"keepDaily": 2}})
@@ -141,7 +141,7 @@ def the_retention_of_a_cluster_changes_and_nothing_else(site):
         assert site.get(POLICY, "team", "db")["spec"]["retention"]["keepDaily"] == 2
 
 
-def a_new_s3_key_is_tested_and_stored(site):
+def test_a_new_s3_key_is_tested_and_stored(site):
     [commands] = _blocks("credentials.md", "Rotate S3 and OpenStack credentials")
     replace, _, check = commands.splitlines()
     os.chdir(site.folder)
@@ -165,7 +165,7 @@ def a_new_s3_key_is_tested_and_stored(site):
         site.admin("backup --pvc data -n shop --wait")
 
 
-def a_rehearsal_and_its_clean_up_leave_the_standby(site):
+def test_a_rehearsal_and_its_clean_up_leave_the_standby(site):
     restore, listing, undo_step_4 = _blocks("disaster-recovery.md", "Prepare for a disaster")
     ceph = {"name": "main", "authURL": KEYSTONE, "namespaces": [site.operator_namespace], "allowHTTP": True}
     ceph["directory"] = str(configured_cluster(site.folder / "ceph", KEYSTONE).directory)
@@ -204,7 +204,7 @@ def a_rehearsal_and_its_clean_up_leave_the_standby(site):
         assert row[header.index("READY") :].startswith("True") and standby.content == "orders", row
 
 
-def a_rehearsal_opens_the_bank_beside_that_of_the_site(site):
+def test_a_rehearsal_opens_the_bank_beside_that_of_the_site(site):
     restore, *_ = _blocks("disaster-recovery.md", "Prepare for a disaster")
     _become_site_b(site, {"s3": {"bucket": "bucket", "prefix": "own"}})
     with _reachable_bucket(site) as s3:

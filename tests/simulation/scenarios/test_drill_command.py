@@ -1,4 +1,4 @@
-"""Scenes of `cinderbank drill` with the real operator and a ClusterBackupBank."""
+"""Scenarios of `cinderbank drill` with the real operator and a ClusterBackupBank."""
 
 import json
 import math
@@ -16,10 +16,11 @@ from cinderbank.errors import Forbidden
 from cinderbank.facts import GIB
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.policy.volume_selection import REQUESTED_DRILL_LABEL
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_commands import PARENT, POLICY, Terminal
-from tests.life.forks import in_fork
-from tests.life.manual_tasks import _blocks, _follow
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_cluster_bank_commands import PARENT, POLICY, Terminal
+from tests.simulation.support.forks import in_fork
+from tests.simulation.scenarios.test_documented_procedures import _blocks, _follow
+import pytest
 
 ALL_GOOD = {"team/data": "Passed", "team/logs": "Passed", "shop/data": "Passed", "shop/scratch": "Excluded"}
 
@@ -83,7 +84,7 @@ def _has_a_result(site):
     return any(each.status.completed_at for each in _drills(site))
 
 
-def all_pvcs_are_tested_two_at_a_time(site):
+def test_all_pvcs_are_tested_two_at_a_time(site):
     concurrency = _watch_concurrency(site)
     volumes = set(site.cloud.volumes)
     rows = _report(site)
@@ -99,13 +100,13 @@ def all_pvcs_are_tested_two_at_a_time(site):
     assert sum(bool(row["lastDrill"]) for row in listed) == 3, listed
 
 
-def the_commands_of_the_manual_work(site):
+def test_the_commands_of_the_manual_work(site):
     [commands] = _blocks("verification.md", "Test a restore with a drill")
     one, namespace, cluster = _follow(site, commands)
     assert "(1 passed)" in one and "(1 passed, 1 excluded)" in namespace and "(3 passed, 1 excluded)" in cluster
 
 
-def a_team_needs_no_more_than_its_namespace(site):
+def test_a_team_needs_no_more_than_its_namespace(site):
     assert "2 would be tested" in site.team("drill --dry-run").out and not _drills(site)
     for wrong in ("--pvc missing", "data missing", "--pvc shop/data"):
         site.team(f"drill {wrong}", 65)
@@ -115,7 +116,7 @@ def a_team_needs_no_more_than_its_namespace(site):
     assert "PASSED (1 passed)" in site.team(f"drill {site.volume('team', 'logs').id}").out
 
 
-def damage_and_a_missing_backup_fail_the_report(site):
+def test_damage_and_a_missing_backup_fail_the_report(site):
     site.back_up_all()
     _lose_the_chunks(site, "shop")
     site.edit(PARENT, "", policy={"trigger": None})  # a new namespace would get it
@@ -133,7 +134,7 @@ def damage_and_a_missing_backup_fail_the_report(site):
     site.admin("drill -n kube-system", 1)
 
 
-def a_killed_command_continues(site):
+def test_a_killed_command_continues(site):
     concurrency = {0}
     _kill_once(site, partial(_has_a_result, site))
     begun = {each.metadata.name for each in _drills(site)}
@@ -147,7 +148,8 @@ def a_killed_command_continues(site):
     assert len(_drills(site)) == 4, "a reported drill is not reported again"
 
 
-def a_command_continues_after_a_kill_at_every_request(site):
+@pytest.mark.nightly
+def test_a_command_continues_after_a_kill_at_every_request(site):
     def kill_and_repeat(requests):
         if site.command("drill", "-n", "shop", requests=requests) is not None:
             (site.folder / "finished").touch()
@@ -163,7 +165,8 @@ def a_command_continues_after_a_kill_at_every_request(site):
     assert requests > 10
 
 
-def old_results_of_a_killed_command_do_not_count(site):
+@pytest.mark.nightly
+def test_old_results_of_a_killed_command_do_not_count(site):
     _kill_once(site, partial(_has_a_result, site))
     site.run(10 * MINUTE)
     old = {each.metadata.name for each in _drills(site)}
@@ -171,7 +174,7 @@ def old_results_of_a_killed_command_do_not_count(site):
     assert old.isdisjoint(row["restore"] for row in _report(site).values())
 
 
-def a_drill_whose_turn_comes_late_gets_the_newest_backup(site):
+def test_a_drill_whose_turn_comes_late_gets_the_newest_backup(site):
     finder = TargetFinder(cluster_of(ClusterOptions()), DrillRequest(pvc=["data"]))
     site.kube.requests_left = math.inf
     [target], _ = finder.find()
@@ -179,7 +182,7 @@ def a_drill_whose_turn_comes_late_gets_the_newest_backup(site):
     assert finder.renew(target).backup["time"] > target.backup["time"]
 
 
-def a_rolled_back_pvc_is_one_row_and_needs_a_backup_of_its_new_volume(site):
+def test_a_rolled_back_pvc_is_one_row_and_needs_a_backup_of_its_new_volume(site):
     old = site.volume("team", "data").id
     site.team("rollback --pvc data --yes --wait")
     site.run(3 * MINUTE)
@@ -188,7 +191,7 @@ def a_rolled_back_pvc_is_one_row_and_needs_a_backup_of_its_new_volume(site):
     assert rows[0]["volumeID"] == site.volume("team", "data").id != old
 
 
-def a_deleted_drill_and_a_refused_one_do_not_stop_the_others(site):
+def test_a_deleted_drill_and_a_refused_one_do_not_stop_the_others(site):
     create = site.kube.create
 
     def refuse_in_shop(path, body):
@@ -208,18 +211,18 @@ def a_deleted_drill_and_a_refused_one_do_not_stop_the_others(site):
     assert rows["shop/data"]["reason"] == "Forbidden"
 
 
-def without_an_operator_the_command_ends(site):
+def test_without_an_operator_the_command_ends(site):
     site.clock.on_sleep = lambda seconds: site.clock.advance(MINUTE)
     assert "cinderbank doctor" in site.team("drill", 75).text
 
 
-def a_timeout_reports_what_is_unfinished(site):
+def test_a_timeout_reports_what_is_unfinished(site):
     rows = _report(site, "-A --timeout 1s --parallel 1", code=75)
     assert Counter(row["reason"] for row in rows.values()) == {"NotCompared": 3, "Excluded": 1}
     assert _results(_report(site)) == ALL_GOOD and len(_drills(site)) == 3
 
 
-def a_resource_quota_for_one_volume_is_enough(site):
+def test_a_resource_quota_for_one_volume_is_enough(site):
     quota = {"metadata": {"name": "storage"}, "spec": {"hard": {"requests.storage": "1Gi"}}}
     site.kube.create(f"{namespace_path('team')}/resourcequotas", quota)
     assert set(_results(_report(site, "-n team")).values()) == {"Passed"}
@@ -231,7 +234,7 @@ def a_resource_quota_for_one_volume_is_enough(site):
     assert {row["reason"] for row in _report(site, "-n team", code=1).values()} == {"NamespaceQuotaExceeded"}
 
 
-def drills_share_the_quota_of_cinder_and_none_waits_for_ever(site):
+def test_drills_share_the_quota_of_cinder_and_none_waits_for_ever(site):
     site.cloud.quotas[""] = {"volumes": len(site.cloud.volumes) + 1}
     assert _results(_report(site)) == ALL_GOOD
     site.cloud.quotas[""] = {"volumes": len(site.cloud.volumes)}
@@ -241,7 +244,7 @@ def drills_share_the_quota_of_cinder_and_none_waits_for_ever(site):
     assert not _running(site)
 
 
-def the_policy_counts_the_drill_and_both_keep_their_evidence(site):
+def test_the_policy_counts_the_drill_and_both_keep_their_evidence(site):
     _lose_the_chunks(site, "shop")
     site.edit(PARENT, "", policy={"drill": {"interval": "168h"}})
     site.run(5 * MINUTE)
@@ -258,7 +261,8 @@ def the_policy_counts_the_drill_and_both_keep_their_evidence(site):
     assert len(_drills(site)) == len(scheduled) + 1
 
 
-def repeated_commands_keep_the_five_newest_drills(site):
+@pytest.mark.nightly
+def test_repeated_commands_keep_the_five_newest_drills(site):
     names = [_report(site, "--pvc data")["team/data"]["restore"] for _ in range(7)]
     site.run(MINUTE)
     assert {each.metadata.name for each in _drills(site)} == set(names[-5:])

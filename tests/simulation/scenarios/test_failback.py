@@ -1,4 +1,4 @@
-"""Scenes in which `db` runs at site B, and site A returns with its old volumes."""
+"""Scenarios in which `db` runs at site B, and site A returns with its old volumes."""
 
 import json
 import random
@@ -11,12 +11,13 @@ from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BATCH_TAG
 from cinderbank.ui.lists import build_lists
 from tests.fakes.s3_server import serving
-from tests.life.claim_commands import REPLACE, UNDO, Shop
-from tests.life.claim_events import BY_LABEL
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster import copied
-from tests.life.messages import mentions
-from tests.life.other_site import POLICY, OtherSite, run_policy
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, UNDO, Shop
+from tests.simulation.support.one_team.pvc_events import BY_LABEL
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.cluster import copied
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.one_team.other_site import POLICY, OtherSite, run_policy
+import pytest
 
 prepare = Shop
 PROTECT = ("init", "--failover-from=lost", "--site=site-b")
@@ -36,7 +37,8 @@ def _diverge(shop, site="site-b"):
     return other
 
 
-def every_restore_by_name_refuses_until_the_failback(shop):
+@pytest.mark.sweep
+def test_every_restore_by_name_refuses_until_the_failback(shop):
     other = _diverge(shop)
     old_name = shop.disks[0].volume.name
     for words in (REPLACE, "restore --pvc wal --to-pvc copy --yes", f"restore {old_name} --yes"):
@@ -70,7 +72,8 @@ def _problems_of_banks(site):
     return [row["reason"] for row in lists.rows["problems"] if row["what"] == "bank"]
 
 
-def both_overviews_show_the_divergence_until_the_failback(shop):
+@pytest.mark.sweep
+def test_both_overviews_show_the_divergence_until_the_failback(shop):
     other = _diverge(shop)
     assert _problems_of_banks(other) == _problems_of_banks(shop.site) == ["VolumesDiverged"]
     for said in (shop.runs("get --problems"), other.runs("get").out):
@@ -85,7 +88,7 @@ def both_overviews_show_the_divergence_until_the_failback(shop):
     assert _problems_of_banks(other) == _problems_of_banks(shop.site) == []
 
 
-def the_final_backup_selects_pvcs_by_label(shop):
+def test_the_final_backup_selects_pvcs_by_label(shop):
     def backups():
         return {it["metadata"]["name"]: it["spec"] for it in shop.site.all("VolumeBackup")}
 
@@ -98,7 +101,7 @@ def the_final_backup_selects_pvcs_by_label(shop):
     assert len({it["tags"][BATCH_TAG] for it in new}) == 1
 
 
-def a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
+def test_a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
     _diverge(shop)
     shop.lose_the_cluster()
     assert CHOICE in shop.runs("restore --all-pvcs --yes", 1)
@@ -113,7 +116,8 @@ def a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
     shop.has("at B")
 
 
-def two_clusters_with_one_site_name_are_told_apart_by_a_tag(shop):
+@pytest.mark.sweep
+def test_two_clusters_with_one_site_name_are_told_apart_by_a_tag(shop):
     other = _diverge(shop, "site-a")
     option = f"--tag cinderbank.io/namespace-uid={other.kube.get('/api/v1/namespaces/team')['metadata']['uid']}"
     assert f"({option}) has changed" in shop.runs(REPLACE, 1)
@@ -142,7 +146,7 @@ def _protected(other, *words):
     return sorted(raw["metadata"]["name"] for raw in other.all("VolumeBackupPolicy"))
 
 
-def one_command_protects_b(shop):
+def test_one_command_protects_b(shop):
     with _after_the_runbook(shop) as other:
         assert (
             "init --failover-from lost --site NAME --bank main`"
@@ -163,21 +167,23 @@ def one_command_protects_b(shop):
         assert _protected(other) == ["restored", "restored-2"]
 
 
-def a_volume_that_came_through_the_writable_bank_must_be_protected_too(shop):
+def test_a_volume_that_came_through_the_writable_bank_must_be_protected_too(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)
         other.runs("restore", "files", "--bank=main", "--site=site-a", "--yes", "--wait")
         assert mentions(other.runs(*PROTECT, code=1).text, "No policy", "restored")
 
 
-def b_is_protected_again_after_a_rollback(shop):
+@pytest.mark.sweep
+def test_b_is_protected_again_after_a_rollback(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)
         other.runs(*REPLACE.split(), "--bank=lost")
         assert mentions(other.runs(*PROTECT).text, "restored", "protected")
 
 
-def an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):
+@pytest.mark.sweep
+def test_an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):
     key = KeyEncryptionKey(bytes(range(32)))
     shop.team.secret("team", "keys", {key.id: key.secret})
     spec = {"encryption": {"keySecretRef": {"name": "keys"}, "plainBackups": "Readable"}, "copyTo": None}

@@ -1,4 +1,4 @@
-"""Scenes in which one team asks for all the Cinder quota or all the Jobs, and the other teams still get theirs."""
+"""Scenarios in which one team asks for all the Cinder quota or all the Jobs, and the other teams still get theirs."""
 
 from collections import Counter
 from datetime import timedelta
@@ -10,10 +10,11 @@ from cinderbank.errors import Unavailable
 from cinderbank.kube.client import own_namespace
 from cinderbank.kube.paths import namespace_path, object_path
 from tests.fakes.pods import Freeze, add_pod
-from tests.life.clock import HOUR, MINUTE
-from tests.life.forks import in_fork
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
-from tests.life.site import OnFakes
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
+from tests.simulation.support.site import OnFakes
+import pytest
 
 PARENT, BANK, BACKUP, RESTORE = "ClusterBackupBank", "BackupBank", "VolumeBackup", "VolumeRestore"
 PVCS = {"team": 6, "shop": 2, "wiki": 2}
@@ -115,14 +116,15 @@ def _count_ahead_of_shop(site, teams=("team",), kind=BACKUP):
 # The order for quota.
 
 
-def a_backlog_does_not_go_before_another_team(site):
+def test_a_backlog_does_not_go_before_another_team(site):
     _leave_free(site, volumes=1)
     _back_up(site, "team", "script", 8)
     site.run(4)
     assert _count_ahead_of_shop(site) <= 2
 
 
-def a_backlog_of_gigabytes_does_not_go_first_after_a_restart(site):
+@pytest.mark.sweep
+def test_a_backlog_of_gigabytes_does_not_go_first_after_a_restart(site):
     _leave_free(site, gigabytes=4)
     _back_up(site, "team", "script", 24)
     site.run(4)
@@ -134,7 +136,8 @@ def a_backlog_of_gigabytes_does_not_go_first_after_a_restart(site):
     _run_until(site, lambda: _is_done(site, "team"))
 
 
-def a_backlog_of_small_sets_does_not_go_first(site):
+@pytest.mark.sweep
+def test_a_backlog_of_small_sets_does_not_go_first(site):
     _leave_free(site, volumes=2, snapshots=4)
     for number in range(12):
         _back_up(site, "team", f"set-{number}", 2, set={"name": f"set-{number}", "size": 2})
@@ -143,7 +146,8 @@ def a_backlog_of_small_sets_does_not_go_first(site):
     _run_until(site, lambda: _is_done(site, "team"))
 
 
-def a_backlog_of_drills_does_not_go_first(site):
+@pytest.mark.sweep
+def test_a_backlog_of_drills_does_not_go_first(site):
     _back_up(site, "team", "first")
     _run_until(site, lambda: _is_done(site, "team"))
     _leave_free(site, volumes=2)
@@ -154,7 +158,8 @@ def a_backlog_of_drills_does_not_go_first(site):
     _run_until(site, lambda: _is_done(site, "team", kind=RESTORE))
 
 
-def two_backlogs_take_turns_and_let_a_third_team_in(site):
+@pytest.mark.sweep
+def test_two_backlogs_take_turns_and_let_a_third_team_in(site):
     _leave_free(site, volumes=2)
     _back_up(site, "team", "script", 16)
     site.run(4)
@@ -165,7 +170,8 @@ def two_backlogs_take_turns_and_let_a_third_team_in(site):
     assert _phases(site, "wiki")["Completed"] >= 10
 
 
-def two_backlogs_let_a_third_team_in_with_few_slots(site):
+@pytest.mark.sweep
+def test_two_backlogs_let_a_third_team_in_with_few_slots(site):
     for slots in (1, 2, 3):
         in_fork(partial(_flood_slots, site, slots))
 
@@ -179,7 +185,8 @@ def _flood_slots(site, slots):
     assert _count_ahead_of_shop(site, ("team", "wiki")) <= 4 * slots
 
 
-def restores_go_before_the_backups_of_a_team_that_holds_less(site):
+@pytest.mark.sweep
+def test_restores_go_before_the_backups_of_a_team_that_holds_less(site):
     _back_up(site, "team", "first")
     _run_until(site, lambda: _is_done(site, "team"))
     _leave_free(site, volumes=2)
@@ -192,7 +199,8 @@ def restores_go_before_the_backups_of_a_team_that_holds_less(site):
     assert _phases(site, "shop")["Completed"] <= 2
 
 
-def a_waiting_set_of_a_team_with_a_long_transfer_is_not_overtaken_for_ever(site):
+@pytest.mark.sweep
+def test_a_waiting_set_of_a_team_with_a_long_transfer_is_not_overtaken_for_ever(site):
     jobs = site.jobs["transfer"]
     ends = jobs.ends
     jobs.ends = lambda: {key: at for key, at in ends().items() if not key.name.startswith("long")}
@@ -207,7 +215,8 @@ def a_waiting_set_of_a_team_with_a_long_transfer_is_not_overtaken_for_ever(site)
     assert all(AnyKind(each).holds("Together") for each in _runs(site, "team", "db"))
 
 
-def sets_that_lack_members_or_exceed_the_quota_hold_up_nobody(site):
+@pytest.mark.sweep
+def test_sets_that_lack_members_or_exceed_the_quota_hold_up_nobody(site):
     _leave_free(site, snapshots=3)
     _back_up_with_hook(site, "partial", size=2, missing=5, before="true")
     _back_up_with_hook(site, "large", size=6, before="true")
@@ -215,7 +224,8 @@ def sets_that_lack_members_or_exceed_the_quota_hold_up_nobody(site):
     assert _count_ahead_of_shop(site) == 0
 
 
-def without_a_cluster_bank_the_oldest_backup_goes_first(site):
+@pytest.mark.sweep
+def test_without_a_cluster_bank_the_oldest_backup_goes_first(site):
     _remove_cluster_bank(site)
     _add_own_bank(site, "team")
     _add_own_bank(site, "shop")
@@ -239,7 +249,7 @@ def _let_shop_wait_for_a_hook(site, **commands):
     assert site.reason(BACKUP, "shop", "now-0") == "WaitingForQuota"
 
 
-def a_slow_hook_yields_and_freezes_again_across_restarts(site):
+def test_a_slow_hook_yields_and_freezes_again_across_restarts(site):
     _let_shop_wait_for_a_hook(site, before=f"sleep {7 * MINUTE}", after="sleep 5")
     _pass_minutes(site, 4)
     # The new operator cannot know yet that the shop waits.
@@ -264,7 +274,8 @@ def a_slow_hook_yields_and_freezes_again_across_restarts(site):
     assert second.problem == ""
 
 
-def a_failed_thaw_ends_the_set_that_yields(site):
+@pytest.mark.sweep
+def test_a_failed_thaw_ends_the_set_that_yields(site):
     _let_shop_wait_for_a_hook(site, before=FOR_EVER, after="false")
     _pass_minutes(site, 6)
     _run_until(site, lambda: _is_done(site, "shop") and _phases(site, "team") == {"Failed": 3})
@@ -272,21 +283,24 @@ def a_failed_thaw_ends_the_set_that_yields(site):
     assert len(site.containers.freezes) == 1
 
 
-def a_failed_thaw_is_not_consistent_if_the_backups_continue(site):
+@pytest.mark.sweep
+def test_a_failed_thaw_is_not_consistent_if_the_backups_continue(site):
     _let_shop_wait_for_a_hook(site, before=FOR_EVER, after="false", onError="Continue")
     _pass_minutes(site, 6)
     _run_until(site, lambda: _is_done(site, "shop") and _is_done(site, "team"))
     assert _consistency(site) == {("False", "HookInterrupted")}
 
 
-def a_set_that_yields_holds_nothing_while_it_thaws(site):
+@pytest.mark.sweep
+def test_a_set_that_yields_holds_nothing_while_it_thaws(site):
     _let_shop_wait_for_a_hook(site, before=FOR_EVER, after=FOR_EVER)
     _pass_minutes(site, 6)
     _run_until(site, lambda: _is_done(site, "shop"), seconds=MINUTE)
     assert _stages(site) == {"Thawing", "Following"}
 
 
-def a_set_that_waits_for_a_frozen_pod_yields(site):
+@pytest.mark.sweep
+def test_a_set_that_waits_for_a_frozen_pod_yields(site):
     now = site.clock.now()
     site.containers.freezes["db-0", "another set"] = Freeze(now, now + timedelta(days=1), "")
     _let_shop_wait_for_a_hook(site, before="true")
@@ -299,7 +313,8 @@ def a_set_that_waits_for_a_frozen_pod_yields(site):
     assert _consistency(site) == {("True", "HooksHeld")}
 
 
-def a_set_that_waits_for_its_run_lets_its_snapshots_go(site):
+@pytest.mark.sweep
+def test_a_set_that_waits_for_its_run_lets_its_snapshots_go(site):
     _leave_free(site, snapshots=3)
     labels = {"cinderbank.io/policy": "none", "cinderbank.io/run": "1"}
     hook = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": FOR_EVER}
@@ -315,7 +330,8 @@ def a_set_that_waits_for_its_run_lets_its_snapshots_go(site):
     _run_until(site, lambda: _is_done(site, "shop"), seconds=2 * MINUTE)
 
 
-def hung_sets_one_after_another_let_the_backups_of_another_team_through(site):
+@pytest.mark.sweep
+def test_hung_sets_one_after_another_let_the_backups_of_another_team_through(site):
     _leave_free(site, snapshots=3)
     for name in ("db", "next", "last"):
         _back_up_with_hook(site, name, before=FOR_EVER)
@@ -326,7 +342,8 @@ def hung_sets_one_after_another_let_the_backups_of_another_team_through(site):
     _run_until(site, lambda: _is_done(site, "shop"), seconds=2 * MINUTE)
 
 
-def a_hook_whose_after_hangs_does_not_keep_its_snapshots(site):
+@pytest.mark.sweep
+def test_a_hook_whose_after_hangs_does_not_keep_its_snapshots(site):
     _let_shop_wait_for_a_hook(site, before="true", after=FOR_EVER)
     _pass_minutes(site, 14)
     assert len(site.cloud.snapshots) == 3
@@ -335,7 +352,8 @@ def a_hook_whose_after_hangs_does_not_keep_its_snapshots(site):
     assert _consistency(site) == {("False", "HookTimeout")}
 
 
-def a_hook_may_be_slow_while_only_its_own_team_waits(site):
+@pytest.mark.sweep
+def test_a_hook_may_be_slow_while_only_its_own_team_waits(site):
     _leave_free(site, snapshots=3)
     _back_up_with_hook(site, before=f"sleep {10 * MINUTE}")
     site.run(5)
@@ -345,7 +363,8 @@ def a_hook_may_be_slow_while_only_its_own_team_waits(site):
     assert len(site.containers.freezes) == 1
 
 
-def without_a_cluster_bank_a_slow_hook_keeps_its_quota(site):
+@pytest.mark.sweep
+def test_without_a_cluster_bank_a_slow_hook_keeps_its_quota(site):
     _remove_cluster_bank(site)
     _add_own_bank(site, "team")
     _add_own_bank(site, "shop")
@@ -358,7 +377,8 @@ def without_a_cluster_bank_a_slow_hook_keeps_its_quota(site):
     assert len(site.containers.freezes) == 1
 
 
-def a_blocked_leader_holds_no_quota_and_asks_for_it_again(site):
+@pytest.mark.sweep
+def test_a_blocked_leader_holds_no_quota_and_asks_for_it_again(site):
     site.containers.unreachable.add("db-0")
     _let_shop_wait_for_a_hook(site, before="true")
     path = object_path(BANK, "team", "cluster")
@@ -398,7 +418,7 @@ def _count_jobs(site):
     return Counter(each["metadata"]["labels"]["cinderbank.io/namespace"] for each in jobs)
 
 
-def the_backups_of_a_team_get_half_of_the_jobs_also_with_its_own_bank(site):
+def test_the_backups_of_a_team_get_half_of_the_jobs_also_with_its_own_bank(site):
     _add_own_bank(site, "team")
     _use_kubernetes_jobs(site)
     _back_up(site, "team", "usual", 3, bankRef={"name": "cluster"}, cloudCredentialsRef={"clusterBank": "cluster"})
@@ -409,7 +429,8 @@ def the_backups_of_a_team_get_half_of_the_jobs_also_with_its_own_bank(site):
     assert _count_jobs(site) == {"team": 4, "shop": 1}
 
 
-def restores_get_more_than_half_of_the_jobs_and_leave_one(site):
+@pytest.mark.sweep
+def test_restores_get_more_than_half_of_the_jobs_and_leave_one(site):
     _back_up(site, "team", "first")
     _run_until(site, lambda: _is_done(site, "team"))
     _use_kubernetes_jobs(site)
@@ -422,7 +443,8 @@ def restores_get_more_than_half_of_the_jobs_and_leave_one(site):
     assert _count_jobs(site) == {"team": 8, "shop": 1}
 
 
-def without_a_cluster_bank_a_namespace_gets_all_its_jobs(site):
+@pytest.mark.sweep
+def test_without_a_cluster_bank_a_namespace_gets_all_its_jobs(site):
     _remove_cluster_bank(site)
     _add_own_bank(site, "team")
     _use_kubernetes_jobs(site)
@@ -431,7 +453,7 @@ def without_a_cluster_bank_a_namespace_gets_all_its_jobs(site):
     assert _count_jobs(site) == {"team": 8}
 
 
-def other_backups_wait_their_turn_while_an_application_is_frozen(site):
+def test_other_backups_wait_their_turn_while_an_application_is_frozen(site):
     steps = []
 
     def on_tick(key):

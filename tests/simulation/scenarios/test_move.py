@@ -1,4 +1,4 @@
-"""Scenes of `cinderbank move`. They begin after a failover from A to B, with the applications stopped at both sites.
+"""Scenarios of `cinderbank move`. They begin after a failover from A to B, with the applications stopped at both sites.
 
 `team/data` and `team/wal` have hooks, and `shop/files` has no labels. At B, `shop/old` was deleted and `shop/new` created.
 """
@@ -14,12 +14,15 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.ui.lists import build_lists
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster import Killed, copied
-from tests.life.control_plane import PODS
-from tests.life.forks import in_fork
-from tests.life.other_site import printed_commands
-from tests.life.two_sites import DB, TwoSites
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.cluster import Killed, copied
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.one_team.other_site import printed_commands
+from tests.simulation.support.two_sites import DB, TwoSites
+import pytest
+
+pytestmark = pytest.mark.timeout(1800)
 
 BACK = "move --from b --to a"
 TEAM, SHOP, ALL = (f"{BACK} {scope} --yes" for scope in ("-n team", "-n shop", "-A"))
@@ -94,7 +97,7 @@ def _kill():
     raise Killed
 
 
-def a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
+def test_a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
     a, b = sites.a, sites.b
     old = a.data()
     done = sites.runs(TEAM, "Start the applications", "cinderbank standby", "Clean up")
@@ -130,7 +133,7 @@ def a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
     _has_moved(sites, "team")
 
 
-def a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(sites):
+def test_a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(sites):
     a, b = sites.a, sites.b
     b.plane.enlarge("team", "data", "1500Mi")
     retained = persistent_volume_path(b.plane.volume_of("data")["metadata"]["name"])
@@ -148,7 +151,7 @@ def a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(sites):
     assert "TeamPolicyLate" not in str(a.get("VolumeBackupPolicy", "team")["status"])
 
 
-def after_a_resume_the_team_has_one_objective_to_back_up_with_its_hooks(sites):
+def test_after_a_resume_the_team_has_one_objective_to_back_up_with_its_hooks(sites):
     a = sites.a
     sites.run(3 * DAY, may_doze=True)
     before = {it["metadata"]["name"] for it in a.all("VolumeBackup")}
@@ -169,7 +172,7 @@ def after_a_resume_the_team_has_one_objective_to_back_up_with_its_hooks(sites):
     assert is_team_late() and any(not it.get("hooks") for it in new_backups())
 
 
-def a_dry_run_works_while_the_applications_run(sites):
+def test_a_dry_run_works_while_the_applications_run(sites):
     sites.scale(1, sites.a, sites.b)
     plan = json.loads(_changes_nothing(sites, f"{BACK} -A --dry-run -o json", code=0).out)
     rows = {
@@ -184,7 +187,8 @@ def a_dry_run_works_while_the_applications_run(sites):
     _changes_nothing(sites, f"{BACK} -n shop", "add --yes")
 
 
-def the_plan_finds_obstacles_before_the_downtime(sites):
+@pytest.mark.sweep
+def test_the_plan_finds_obstacles_before_the_downtime(sites):
     a, b = sites.a, sites.b
 
     quota = {"metadata": {"name": "storage"}, "spec": {"hard": {"requests.storage": "1Gi"}}}
@@ -210,7 +214,7 @@ def the_plan_finds_obstacles_before_the_downtime(sites):
         in_fork(partial(check, *case))
 
 
-def wrong_options_are_refused(sites):
+def test_wrong_options_are_refused(sites):
     for words, text, code in (
         (f"{BACK} -n shpo", "no PVC in namespace shpo", 65),
         ("move --from a --to a", "both a", 64),
@@ -224,7 +228,7 @@ def wrong_options_are_refused(sites):
         _changes_nothing(sites, words, text, code=code)
 
 
-def only_an_option_leaves_a_pvc_out(sites):
+def test_only_an_option_leaves_a_pvc_out(sites):
     a, b = sites.a, sites.b
     b.add_pvc("shop", "unbound", volumeName="missing")
     b.add_pvc("shop", "share", "on NFS", labels={"backup": "no"})
@@ -243,7 +247,7 @@ def only_an_option_leaves_a_pvc_out(sites):
     _changes_nothing(sites, words, "already moved", code=0)
 
 
-def the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
+def test_the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
     live = sites.b.data()
     wrong = "move --from a --to b -n team --yes"
     _changes_nothing(sites, wrong, "direction may be wrong", "Source: site-a", "Target: site-b", "--force-pvc=team/wal")
@@ -256,7 +260,7 @@ def the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
     _changes_nothing(sites, wrong, "direction may be wrong")
 
 
-def a_stale_backup_of_the_lost_site_needs_the_override(sites):
+def test_a_stale_backup_of_the_lost_site_needs_the_override(sites):
     sites.runs("resume -n shop --context a")
     sites.back_up(sites.a)
     _changes_nothing(sites, SHOP, "TargetMayBeNewer", "come back after a crash")
@@ -267,7 +271,8 @@ def a_stale_backup_of_the_lost_site_needs_the_override(sites):
     _has_moved(sites, "shop")
 
 
-def the_source_may_descend_through_rollbacks_and_moves(sites):
+@pytest.mark.sweep
+def test_the_source_may_descend_through_rollbacks_and_moves(sites):
     a, b = sites.a, sites.b
     sites.runs("rollback --pvc files --context b -n shop --site site-b --yes")
     for source, target in ((b, a), (a, b), (b, a)):
@@ -283,7 +288,8 @@ def the_source_may_descend_through_rollbacks_and_moves(sites):
         sites.run()
 
 
-def writes_at_the_old_site_after_a_move_stop_both_directions(sites):
+@pytest.mark.sweep
+def test_writes_at_the_old_site_after_a_move_stop_both_directions(sites):
     sites.runs(TEAM)
     sites.run(5 * MINUTE)
     sites.b.write("after the move", "team")
@@ -295,7 +301,8 @@ def writes_at_the_old_site_after_a_move_stop_both_directions(sites):
     _has_moved(sites, "team")
 
 
-def a_failure_before_the_target_changes_resumes_the_source(sites):
+@pytest.mark.sweep
+def test_a_failure_before_the_target_changes_resumes_the_source(sites):
     a, b = sites.a, sites.b
 
     def fail_jobs(site):
@@ -325,14 +332,15 @@ def a_failure_before_the_target_changes_resumes_the_source(sites):
         in_fork(partial(check, *case))
 
 
-def a_write_after_the_target_has_changed_fails_the_move(sites):
+def test_a_write_after_the_target_has_changed_fails_the_move(sites):
     a, b = sites.a, sites.b
     sites.when(lambda: a.data("team") == b.data("team"), lambda: b.write("too late"))
     sites.runs(TEAM, "SourceChanged", "may have changed", code=1)
     assert b.is_suspended("team") and a.is_suspended("team")
 
 
-def the_final_backup_waits_for_the_detachment_and_ignores_finished_pods(sites):
+@pytest.mark.sweep
+def test_the_final_backup_waits_for_the_detachment_and_ignores_finished_pods(sites):
     b, volume = sites.b, sites.b.volume("team", "data")
     b.kube.create(
         PODS, {"metadata": {"name": "job"}, "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}}
@@ -350,7 +358,7 @@ def the_final_backup_waits_for_the_detachment_and_ignores_finished_pods(sites):
     assert sites.a.data()["team/data"] == "flushed"
 
 
-def a_namespace_that_is_new_to_the_target_is_created(sites):
+def test_a_namespace_that_is_new_to_the_target_is_created(sites):
     a, b = sites.a, sites.b
     b.add_pvc("wiki", "pages", "never backed up")
     sites.run(2 * MINUTE)
@@ -366,7 +374,7 @@ def a_namespace_that_is_new_to_the_target_is_created(sites):
     _has_moved(sites, "wiki")
 
 
-def a_namespace_moves_with_its_own_bank(sites):
+def test_a_namespace_moves_with_its_own_bank(sites):
     a, b = sites.a, sites.b
     for site in (a, b):
         site.kube.remove(object_path("ClusterBackupBank", "", "cluster"))
@@ -391,7 +399,7 @@ def a_namespace_moves_with_its_own_bank(sites):
     _has_moved(sites, "wiki")
 
 
-def the_target_takes_a_standby_or_clones(sites):
+def test_the_target_takes_a_standby_or_clones(sites):
     a = sites.a
     a.use_ceph()
     a.edit("ClusterBackupBank", "", policy={"suspend": True})
@@ -412,7 +420,7 @@ def the_target_takes_a_standby_or_clones(sites):
     assert {a.volume("team", each).id for each in ("data", "wal")} <= ready and not a.violations
 
 
-def an_interrupted_move_ends_if_the_source_runs_again(sites):
+def test_an_interrupted_move_ends_if_the_source_runs_again(sites):
     sites.runs(f"{TEAM} --timeout 1s", "is unfinished", code=75)
     assert sites.b.is_suspended("team")
     sites.scale(1, sites.b)
@@ -420,7 +428,8 @@ def an_interrupted_move_ends_if_the_source_runs_again(sites):
     assert not sites.b.is_suspended("team")
 
 
-def a_second_move_keeps_the_reservations_and_the_record_of_the_first(sites):
+@pytest.mark.sweep
+def test_a_second_move_keeps_the_reservations_and_the_record_of_the_first(sites):
     first = f"{SHOP} --exclude-pvc files --force-pvc *"
     sites.runs(first, "keeps its own data in it")
 
@@ -438,7 +447,8 @@ def a_second_move_keeps_the_reservations_and_the_record_of_the_first(sites):
     _changes_nothing(sites, first, "already moved", code=0)
 
 
-def a_rollback_set_is_completed_an_hour_after_the_kill(sites):
+@pytest.mark.sweep
+def test_a_rollback_set_is_completed_an_hour_after_the_kill(sites):
     sites.when(sites.a.restores, _kill)
     assert sites.command(TEAM) is None
     sites.run(60 * MINUTE)
@@ -447,7 +457,7 @@ def a_rollback_set_is_completed_an_hour_after_the_kill(sites):
     assert len(sites.a.restores()) == 2
 
 
-def a_refused_last_step_keeps_the_reserved_volumes(sites):
+def test_a_refused_last_step_keeps_the_reserved_volumes(sites):
     def refuse(letter, verb, path):
         if (letter, verb, path) == ("a", "PATCH", namespace_path("shop")) and sites.a.restores():
             raise Forbidden("a webhook refuses")
@@ -460,7 +470,7 @@ def a_refused_last_step_keeps_the_reserved_volumes(sites):
     assert len(sites.a.restores()) == 1
 
 
-def a_disaster_right_after_the_move_restores_the_final_backups(sites):
+def test_a_disaster_right_after_the_move_restores_the_final_backups(sites):
     a, b = sites.a, sites.b
     expected = b.data()
     sites.runs("resume -n shop --context a")
@@ -491,7 +501,7 @@ def a_disaster_right_after_the_move_restores_the_final_backups(sites):
         in_fork(partial(recover, *case))
 
 
-def outdated_roles_of_a_database_are_refused(sites):
+def test_outdated_roles_of_a_database_are_refused(sites):
     def own(site, name, role):
         owner = {"apiVersion": "db.example.com/v1", "kind": "Cluster", "name": "pg", "uid": "1", "controller": True}
         site.kube.merge_patch(
@@ -510,7 +520,8 @@ def outdated_roles_of_a_database_are_refused(sites):
     assert sites.a.kube.get(pvc_path("shop", "new"))["metadata"]["labels"]["role"] == "primary"
 
 
-def a_pvc_that_is_created_too_early_fails_the_move(sites):
+@pytest.mark.sweep
+def test_a_pvc_that_is_created_too_early_fails_the_move(sites):
     sites.when(sites.b.final_backups, lambda: sites.a.add_pvc("shop", "new"))
     sites.runs(SHOP, "other volumes at the target during the move: new", "--force-pvc", code=1)
     sites.runs(f"{SHOP} --force-pvc new")
@@ -528,7 +539,8 @@ def _reserve_at_a(sites):
     return expected
 
 
-def a_volume_that_is_only_reserved_moves_too(sites):
+@pytest.mark.sweep
+def test_a_volume_that_is_only_reserved_moves_too(sites):
     a, b = sites.a, sites.b
     expected = _reserve_at_a(sites)
     forth = "move --from a --to b -n shop --yes"
@@ -555,7 +567,7 @@ def a_volume_that_is_only_reserved_moves_too(sites):
         in_fork(case)
 
 
-def the_temporary_volume_of_the_files_command_neither_moves_nor_stops_a_move(sites):
+def test_the_temporary_volume_of_the_files_command_neither_moves_nor_stops_a_move(sites):
     b = sites.b
     job = files_job_name(1)
     pvc = manifests.pvc_name(manifests.example_pod_name(job))
@@ -568,7 +580,7 @@ def the_temporary_volume_of_the_files_command_neither_moves_nor_stops_a_move(sit
     _has_moved(sites, "shop")
 
 
-def a_pvc_that_was_just_deleted_at_the_source_is_named(sites):
+def test_a_pvc_that_was_just_deleted_at_the_source_is_named(sites):
     sites.b.kube.remove(pvc_path("shop", "new"))
     sites.run(10)
     sites.runs(f"{BACK} -n shop --dry-run", "shop/new: the last backups of the source have this PVC")
@@ -584,7 +596,7 @@ def _unfinished_moves(sites, site):
     return commands
 
 
-def an_unfinished_move_is_a_problem_at_both_sites(sites):
+def test_an_unfinished_move_is_a_problem_at_both_sites(sites):
     a, b = sites.a, sites.b
     sites.when(b.final_backups, _kill)
     assert sites.command(f"{SHOP} --exclude-pvc new --set retryLimit=2") is None
@@ -625,7 +637,8 @@ def an_unfinished_move_is_a_problem_at_both_sites(sites):
         in_fork(case)
 
 
-def a_move_without_marks_is_continued(sites):
+@pytest.mark.sweep
+def test_a_move_without_marks_is_continued(sites):
     """As 0.6.0 leaves one."""
     sites.when(sites.a.restores, _kill)
     assert sites.command(TEAM) is None
@@ -637,7 +650,7 @@ def a_move_without_marks_is_continued(sites):
     assert len(sites.b.final_backups()) == len(sites.a.restores()) == 2
 
 
-def pvcs_keep_their_size_and_reclaim_policy(sites):
+def test_pvcs_keep_their_size_and_reclaim_policy(sites):
     """`files` is replaced, and `new` is reserved."""
     a, b = sites.a, sites.b
     for name in ("files", "new"):
@@ -659,7 +672,8 @@ def pvcs_keep_their_size_and_reclaim_policy(sites):
     assert a.kube.get(pvc_path("shop", "files"))["spec"]["resources"]["requests"]["storage"] == "1Gi"
 
 
-def a_lost_reservation_fails_the_move(sites):
+@pytest.mark.sweep
+def test_a_lost_reservation_fails_the_move(sites):
     def released():
         """The reservations that the operator will not look at for five minutes."""
         restores = filter(is_reserved, sites.a.all("VolumeRestore"))
@@ -674,7 +688,8 @@ def a_lost_reservation_fails_the_move(sites):
     _has_moved(sites, "shop")
 
 
-def unchecked_reservations_are_reported(sites):
+@pytest.mark.sweep
+def test_unchecked_reservations_are_reported(sites):
     def refuse(letter, verb, path):
         if letter == "a" and "/persistentvolumes" in path and any(map(is_reserved, sites.a.restores())):
             raise Forbidden("no role allows it", status_code=403)
@@ -722,28 +737,33 @@ def _kill_everywhere(sites, pause_seconds, writer, stride=1):
         in_fork(partial(_kill_and_repeat, sites, requests, pause_seconds, writer))
 
 
-def killed_at_some_requests(sites):
+@pytest.mark.sweep
+def test_killed_at_some_requests(sites):
     _kill_everywhere(sites, 0, None, stride=27)
     _kill_everywhere(sites, 0, sites.b, stride=23)
 
 
-def killed_at_every_request(sites):
+@pytest.mark.nightly
+def test_killed_at_every_request(sites):
     _kill_everywhere(sites, 0, None)
 
 
-def killed_at_every_request_and_repeated_later(sites):
+@pytest.mark.nightly
+def test_killed_at_every_request_and_repeated_later(sites):
     _kill_everywhere(sites, 10 * MINUTE, None)
 
 
-def killed_at_every_request_with_writes_at_the_source(sites):
+@pytest.mark.nightly
+def test_killed_at_every_request_with_writes_at_the_source(sites):
     _kill_everywhere(sites, 0, sites.b)
 
 
-def killed_at_every_request_with_writes_at_the_target(sites):
+@pytest.mark.nightly
+def test_killed_at_every_request_with_writes_at_the_target(sites):
     _kill_everywhere(sites, 2 * MINUTE, sites.a)
 
 
-def a_move_grants_a_namespace_that_the_target_had_before(sites):
+def test_a_move_grants_a_namespace_that_the_target_had_before(sites):
     a = sites.a
     a.delete_namespace("shop")
     sites.runs(SHOP, "is granted")
@@ -752,7 +772,8 @@ def a_move_grants_a_namespace_that_the_target_had_before(sites):
     assert "visibility" not in a.get("BackupBank", "shop")["status"]
 
 
-def a_plan_does_not_grant_a_recreated_namespace(sites):
+@pytest.mark.sweep
+def test_a_plan_does_not_grant_a_recreated_namespace(sites):
     a = sites.a
     a.delete_namespace("shop")
     a.add_namespace("shop")
@@ -765,7 +786,8 @@ def a_plan_does_not_grant_a_recreated_namespace(sites):
     assert "visibility" not in a.get("BackupBank", "shop")["status"]
 
 
-def the_backups_of_a_recreated_namespace_are_hidden_from_the_other_site_until_a_grant(sites):
+@pytest.mark.sweep
+def test_the_backups_of_a_recreated_namespace_are_hidden_from_the_other_site_until_a_grant(sites):
     a, b = sites.a, sites.b
 
     def listed_at(site):

@@ -1,17 +1,20 @@
-"""Scenes of `cinderbank move` while a service is down. They begin as those of move.py."""
+"""Scenarios of `cinderbank move` while a service is down. They begin as those of move.py."""
 
 import random
 from functools import partial
 
 from cinderbank.errors import KubeAuthRefused
 from cinderbank.kube.paths import pvc_path
-from tests.life import move
-from tests.life.clock import HOUR, MINUTE
-from tests.life.forks import in_fork
-from tests.life.move import ALL, TEAM, _has_moved, _reserve_at_a
-from tests.life.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
+from tests.simulation.scenarios import test_move
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.scenarios.test_move import ALL, TEAM, _has_moved, _reserve_at_a
+from tests.simulation.support.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
+import pytest
 
-prepare = move.prepare
+pytestmark = pytest.mark.timeout(1800)
+
+prepare = test_move.prepare
 
 
 def _has_final_backups(sites):
@@ -23,13 +26,14 @@ def _is_moved_once(sites, *namespaces):
     assert len(sites.b.final_backups()) == len(sites.a.restores()) == 2 * len(namespaces)
 
 
-def a_short_outage_of_cinder_after_the_final_backup_is_waited_out(sites):
+def test_a_short_outage_of_cinder_after_the_final_backup_is_waited_out(sites):
     sites.when(lambda: _has_final_backups(sites), lambda: cinder_is_down(sites.a, 20))
     assert sites.runs(TEAM).text.count("for the end of an outage: Cinder answers 503") == 1
     _is_moved_once(sites, "team")
 
 
-def a_long_outage_interrupts_and_the_repeat_continues(sites):
+@pytest.mark.nightly
+def test_a_long_outage_interrupts_and_the_repeat_continues(sites):
     a, b = sites.a, sites.b
 
     def check(moment, service, site):
@@ -49,7 +53,8 @@ def a_long_outage_interrupts_and_the_repeat_continues(sites):
         in_fork(partial(check, *case))
 
 
-def each_of_two_outages_in_a_row_is_waited_out(sites):
+@pytest.mark.sweep
+def test_each_of_two_outages_in_a_row_is_waited_out(sites):
     def begin():
         cinder_is_down(sites.a, 9 * MINUTE)
         nearly_over = sites.clock.seconds + 9 * MINUTE - 10
@@ -60,7 +65,7 @@ def each_of_two_outages_in_a_row_is_waited_out(sites):
     _is_moved_once(sites, "team")
 
 
-def an_outage_while_a_reserved_volume_is_bound_is_waited_out(sites):
+def test_an_outage_while_a_reserved_volume_is_bound_is_waited_out(sites):
     a = sites.a
     a.exact_seconds = HOUR
     _reserve_at_a(sites)
@@ -68,14 +73,15 @@ def an_outage_while_a_reserved_volume_is_bound_is_waited_out(sites):
     sites.runs("move --from a --to b -n shop --yes", "for the end of an outage", "Moved 2 PVCs")
 
 
-def the_timeout_ends_the_wait_for_an_outage(sites):
+@pytest.mark.sweep
+def test_the_timeout_ends_the_wait_for_an_outage(sites):
     sites.when(sites.b.final_backups, lambda: api_server_is_down(sites.a, HOUR))
     began = sites.clock.seconds
     sites.runs(f"{TEAM} --timeout 2m", "is unfinished", code=75)
     assert sites.clock.seconds - began < 3 * MINUTE
 
 
-def refused_credentials_interrupt_a_move(sites):
+def test_refused_credentials_interrupt_a_move(sites):
     def refuse(letter, verb, path):
         if letter == "a" and sites.b.final_backups():
             raise KubeAuthRefused("Unauthorized", status_code=401)
@@ -88,7 +94,7 @@ def refused_credentials_interrupt_a_move(sites):
     _is_moved_once(sites, "team")
 
 
-def a_write_during_an_outage_is_noticed_at_its_end(sites):
+def test_a_write_during_an_outage_is_noticed_at_its_end(sites):
     b = sites.b
     b.jobs["transfer"].seconds_of = lambda request: HOUR
 
@@ -101,7 +107,8 @@ def a_write_during_an_outage_is_noticed_at_its_end(sites):
     assert not b.is_suspended("team") and not sites.a.restores()
 
 
-def the_rate_of_a_waiting_move_does_not_grow_with_the_namespaces(sites):
+@pytest.mark.sweep
+def test_the_rate_of_a_waiting_move_does_not_grow_with_the_namespaces(sites):
     def requests_in_the_last_minute(more):
         for number in range(more):
             sites.b.add_pvc(f"web-{number}", "data", "pages")
@@ -133,9 +140,11 @@ def _down_at_random_requests(sites, seeds):
         in_fork(partial(check, seed))
 
 
-def each_service_is_down_at_a_random_request(sites):
+@pytest.mark.sweep
+def test_each_service_is_down_at_a_random_request(sites):
     _down_at_random_requests(sites, range(4))
 
 
-def many_outages_at_random_requests(sites):
+@pytest.mark.nightly
+def test_many_outages_at_random_requests(sites):
     _down_at_random_requests(sites, range(4, 64))

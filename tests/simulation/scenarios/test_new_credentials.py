@@ -1,9 +1,9 @@
-"""Scenes in which a backup has waited for long, and continues within a minute of new credentials."""
+"""Scenarios in which a backup has waited for long, and continues within a minute of new credentials."""
 
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.paths import object_path, secret_path
-from tests.life.clock import HOUR, MINUTE
-from tests.life.mishaps import BACKUP, Shop
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BACKUP, Shop
 
 
 def prepare(clock, folder):
@@ -48,20 +48,20 @@ def _refusing(shop, client, verb, secret, error):
     return repair
 
 
-def the_secret_of_the_cloud_is_back(shop):
+def test_the_secret_of_the_cloud_is_back(shop):
     _continues_after(shop, _without(shop, "openstack"))
 
 
-def the_secret_of_the_bank_is_back(shop):
+def test_the_secret_of_the_bank_is_back(shop):
     _continues_after(shop, _without(shop, "bank"))
 
 
-def revoked_credentials_of_the_cloud_are_replaced(shop):
+def test_revoked_credentials_of_the_cloud_are_replaced(shop):
     cinder = shop.site.operator._context.clouds.clients["cinder"]
     refusal = AuthRefused("HTTP 401", retry_after_seconds=HOUR)
     _continues_after(shop, _refusing(shop, cinder, "create_snapshot", "openstack", refusal))
 
 
-def revoked_credentials_of_the_bank_are_replaced(shop):
+def test_revoked_credentials_of_the_bank_are_replaced(shop):
     refusal = AuthRefused("the store does not know this key", reason="BankCredentialsRefused")
     _continues_after(shop, _refusing(shop, shop.site.stores["cinderbank"], "_do", "bank", refusal))

@@ -4,9 +4,9 @@ import json
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path
-from tests.life.clock import MINUTE
-from tests.life.messages import mentions
-from tests.life.policy_commands import Scene
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.messages import mentions
+from tests.simulation.scenarios.test_policy_commands import Scene
 
 PLAN_ALL = "restore --all-volumes --site site-a --dry-run"
 
@@ -24,7 +24,7 @@ def _points(scene):
     return {each["spec"]["backupID"] for each in found if each["spec"]["bankRef"]["name"] == "main"}
 
 
-def a_plan_has_what_the_bank_has_now(scene):
+def test_a_plan_has_what_the_bank_has_now(scene):
     backup_id = _backup_without_object(scene)
     assert mentions(scene.runs("get volumes"), "catalog", "bank/main", "ago") and backup_id not in _points(scene)
     said = scene.runs(PLAN_ALL)
@@ -35,13 +35,13 @@ def a_plan_has_what_the_bank_has_now(scene):
     assert mentions(said, "no backups", "site-b") and "choose a site" not in said, said
 
 
-def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
+def test_a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
     backup_id = _backup_without_object(scene)
     assert backup_id in scene.runs("delete files --all-backups --bank main --dry-run")
     scene.runs(f"delete {_backup_without_object(scene)} --bank main --dry-run")
 
 
-def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
+def test_a_plan_warns_if_the_user_may_not_request_a_sync(scene):
     answer = scene.kube.answer
 
     def refusing(verb, path, query, body):
@@ -54,17 +54,17 @@ def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
     assert mentions(said, "bank/main", "may lack", "after") and "cannot patch backupbanks" in said, said
 
 
-def a_failed_sync_is_not_taken_for_a_complete_list(scene):
+def test_a_failed_sync_is_not_taken_for_a_complete_list(scene):
     scene.site.faults.lasting["store"] = lambda: Unavailable("the store is down")
     assert "is not complete" in scene.runs(PLAN_ALL, 64)
 
 
-def a_command_does_not_wait_for_ever_for_the_operator(scene):
+def test_a_command_does_not_wait_for_ever_for_the_operator(scene):
     scene.site.clock.on_sleep = scene.site.clock.advance
     assert mentions(scene.runs("delete wal --all-backups --bank main --dry-run"), "operator", "60 seconds")
 
 
-def retention_removes_recovery_points_without_a_sync(scene):
+def test_retention_removes_recovery_points_without_a_sync(scene):
     scene.run_policy()
     scene.runs(PLAN_ALL)
     assert len(_points(scene)) == 4
@@ -74,7 +74,7 @@ def retention_removes_recovery_points_without_a_sync(scene):
     assert len(_points(scene)) == 2
 
 
-def lists_show_which_volume_is_the_restored_one(scene):
+def test_lists_show_which_volume_is_the_restored_one(scene):
     old = scene.team.disks["files"].volume.id
     scene.runs("backup files --wait")
     [restore] = json.loads(scene.site.command("restore", "files", "--yes", "--wait", "-ojson").out)["items"]

@@ -1,4 +1,4 @@
-"""Scenes of PVCs that share a Pod: `data` and `wal` belong to one database, and `files` to another application."""
+"""Scenarios of PVCs that share a Pod: `data` and `wal` belong to one database, and `files` to another application."""
 
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Forbidden
@@ -7,11 +7,12 @@ from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import pvc_path
 from cinderbank.lineage import CONSISTENT_TAG, CSI_PVC_NAME, CSI_PVC_NAMESPACE, POD_GROUP_TAG
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.clock import HOUR, MINUTE
-from tests.life.control_plane import PODS
-from tests.life.forks import in_fork
-from tests.life.isolation_cases import OWN_BANK, OWN_CLOUD
-from tests.life.shared_cluster import SECRETS, SharedCluster
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.isolation_cases import OWN_BANK, OWN_CLOUD
+from tests.simulation.support.shared_cluster import SECRETS, SharedCluster
+import pytest
 
 PARENT, POLICY, BACKUP = "ClusterBackupBank", "VolumeBackupPolicy", "VolumeBackup"
 PVCS = ("data", "wal", "files")
@@ -134,13 +135,13 @@ def _watch_pod_lists(site, error=None):
     return requests
 
 
-def one_failed_backup_does_not_mix_the_days_of_a_pod(site):
+def test_one_failed_backup_does_not_mix_the_days_of_a_pod(site):
     _back_up(site, "second", failing="wal")
     assert _reasons(site, "Banked") == {"data": "Committed", "wal": "DataCorrupt", "files": "Committed"}
     assert _restored(site, *(each for each in RUNBOOK if each != "--same-run")) == ["first", "first", "second"]
 
 
-def the_runbook_refuses_to_mix_a_pod_and_restores_the_rest(site):
+def test_the_runbook_refuses_to_mix_a_pod_and_restores_the_rest(site):
     for day in ("second", "third", "fourth"):
         _back_up(site, day, failing="wal")
     _lose_the_pvcs(site)
@@ -156,14 +157,15 @@ def the_runbook_refuses_to_mix_a_pod_and_restores_the_rest(site):
     assert site.volume("team", "data").content == "fourth", "the healthy member's backups were kept"
 
 
-def another_pods_failure_neither_holds_back_nor_repeats_the_group(site):
+@pytest.mark.sweep
+def test_another_pods_failure_neither_holds_back_nor_repeats_the_group(site):
     _back_up(site, "second", failing="files")
     site.run(REPEAT_DELAY)
     assert [*_last_run(site)] == ["files"]
     assert _restored(site) == ["second", "second", "first"]
 
 
-def a_pod_is_taken_and_repeated_together(site):
+def test_a_pod_is_taken_and_repeated_together(site):
     sets = {pvc: each["spec"]["set"]["name"] for pvc, each in _last_run(site).items()}
     assert sets["data"] == sets["wal"] != sets["files"]
     requests = _watch_pod_lists(site)
@@ -177,7 +179,8 @@ def a_pod_is_taken_and_repeated_together(site):
     assert _restored(site) == ["later", "later", "second"]
 
 
-def a_group_outlives_its_pod_and_its_volumes(site):
+@pytest.mark.sweep
+def test_a_group_outlives_its_pod_and_its_volumes(site):
     _stop_pods(site, "db-a")
     _start_pod(site, "db-b", "data", "wal")
     _back_up(site, "second")
@@ -193,7 +196,7 @@ def a_group_outlives_its_pod_and_its_volumes(site):
     assert _restored(site)[:2] == ["third", "third"]
 
 
-def a_group_ends_when_its_pvcs_are_used_apart(site):
+def test_a_group_ends_when_its_pvcs_are_used_apart(site):
     _stop_pods(site, "db-a")
     _start_pod(site, "one", "data")
     _start_pod(site, "other", "wal")
@@ -201,7 +204,8 @@ def a_group_ends_when_its_pvcs_are_used_apart(site):
     assert _restored(site, *(each for each in RUNBOOK if each != "--same-run")) == ["second", "first", "second"]
 
 
-def a_deleted_pvc_does_not_hold_back_the_other(site):
+@pytest.mark.sweep
+def test_a_deleted_pvc_does_not_hold_back_the_other(site):
     _stop_pods(site, "db-a")
     site.kube.remove(pvc_path("team", "wal"))
     site.run(MINUTE)
@@ -210,7 +214,7 @@ def a_deleted_pvc_does_not_hold_back_the_other(site):
     assert _restored(site)[0] == "second"
 
 
-def without_permission_the_pvcs_are_backed_up_ungrouped(site):
+def test_without_permission_the_pvcs_are_backed_up_ungrouped(site):
     _watch_pod_lists(site, Forbidden("pods is forbidden", status_code=403))
     _back_up(site, "second")
     assert _grouped(site) == [] and _reasons(site, "Banked") == dict.fromkeys(PVCS, "Committed")
@@ -218,7 +222,8 @@ def without_permission_the_pvcs_are_backed_up_ungrouped(site):
     assert "PodsNotListed" in {each["reason"] for each in events}
 
 
-def a_policy_for_the_whole_project_finds_the_pods_of_other_namespaces(site):
+@pytest.mark.sweep
+def test_a_policy_for_the_whole_project_finds_the_pods_of_other_namespaces(site):
     for name in PVCS:  # as the driver does with --extra-create-metadata
         site.volume("team", name).metadata |= {CSI_PVC_NAMESPACE: "team", CSI_PVC_NAME: name}
     site.add_namespace("ops")
@@ -233,7 +238,8 @@ def a_policy_for_the_whole_project_finds_the_pods_of_other_namespaces(site):
     assert len(backups) == 3 and grouped == {site.volume("team", each).id for each in ("data", "wal")}
 
 
-def the_default_policy_continues_the_group_of_a_late_team(site):
+@pytest.mark.sweep
+def test_the_default_policy_continues_the_group_of_a_late_team(site):
     template = {"spec": {"tags": {"of": "team"}}}
     spec = {"schedule": "@yearly", "selector": {"persistentVolumeClaims": DATABASE}, "repeat": {"limit": 0}}
     site.create(POLICY, "team", "db", spec | {"template": template, "trigger": "1"})
@@ -255,7 +261,7 @@ def the_default_policy_continues_the_group_of_a_late_team(site):
     assert _restored(site)[:2] == ["second", "second"]
 
 
-def several_volumes_are_consistent_only_if_a_hook_holds_them(site):
+def test_several_volumes_are_consistent_only_if_a_hook_holds_them(site):
     def consistent_with(*hooks):
         tags = []
         site.on_backup = lambda request, *_: tags.append(request.tags[CONSISTENT_TAG])
@@ -282,7 +288,8 @@ def several_volumes_are_consistent_only_if_a_hook_holds_them(site):
     assert in_fork(with_a_pod_for_each) == ["HooksHeld", "true"]
 
 
-def a_failed_thaw_is_reported_before_unheld_writes(site):
+@pytest.mark.sweep
+def test_a_failed_thaw_is_reported_before_unheld_writes(site):
     failing = {"name": "web", "podSelector": {"matchLabels": {"app": "web"}}, "before": "a", "after": "false"}
     spec = {"schedule": "@yearly", "selector": {"persistentVolumeClaims": DATABASE}, "trigger": "1"}
     site.create(POLICY, "team", "db", spec | {"template": {"spec": {"hooks": [CHECKPOINT, failing]}}})

@@ -4,11 +4,11 @@ import random
 
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import object_path, pvc_path
-from tests.life.clock import MINUTE
-from tests.life.control_plane import STATEFUL_SETS
-from tests.life.messages import mentions
-from tests.life.site import Site
-from tests.life.team import Team
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import STATEFUL_SETS
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import Team
 
 
 class Scene:
@@ -35,7 +35,7 @@ class Scene:
         return " ".join(done.text.split())
 
 
-def a_stateful_set_is_scheduled_without_its_neighbor(scene):
+def test_a_stateful_set_is_scheduled_without_its_neighbor(scene):
     labels, words = {"app": "db", "role": "server"}, "schedule --statefulset db --name mine --now"
     scene.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"selector": {"matchLabels": labels}}})
     assert "kubectl label pvc -n team data-db-0 app=db role=server" in scene.runs(words, 64)
@@ -56,7 +56,7 @@ def a_stateful_set_is_scheduled_without_its_neighbor(scene):
     assert "every day at 03:30" in said and "Keeps: 7 daily" in said, said
 
 
-def a_read_only_bank_gets_no_policy_and_no_snapshot(scene):
+def test_a_read_only_bank_gets_no_policy_and_no_snapshot(scene):
     scene.change("BackupBank", "main", accessMode="ReadOnly", copyTo=None)
     scene.site.run(MINUTE)
     assert "is read-only" in scene.runs("schedule --selector app=db --name new --now", 66)
@@ -65,7 +65,7 @@ def a_read_only_bank_gets_no_policy_and_no_snapshot(scene):
     assert "BankReadOnly" in scene.runs("describe policy/db")
 
 
-def a_policy_names_the_chart_value_that_it_needs(scene):
+def test_a_policy_names_the_chart_value_that_it_needs(scene):
     get = scene.kube.get
 
     def without_persistent_volumes(path):
@@ -80,7 +80,7 @@ def a_policy_names_the_chart_value_that_it_needs(scene):
     assert "persistentVolumes=true" in said and "`member`" not in said, said
 
 
-def describe_shows_the_backups_that_no_rule_covers(scene):
+def test_describe_shows_the_backups_that_no_rule_covers(scene):
     assert "VolumesNotSelected" not in scene.runs("describe policy/db")
     for option in ("", "--undo"):
         scene.runs(f"rollback --statefulset db {option} --yes")

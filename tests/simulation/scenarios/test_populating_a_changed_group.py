@@ -1,9 +1,9 @@
-"""Scenes of PVCs that are populated from a policy after their Pod has changed: `data`, `wal` and `index`."""
+"""Scenarios of PVCs that are populated from a policy after their Pod has changed: `data`, `wal` and `index`."""
 
 from cinderbank.kube.paths import pvc_path
-from tests.life.clock import MINUTE
-from tests.life.cluster_restore import RecoveryCluster
-from tests.life.pod_groups import POLICY, _back_up, _start_pod, _stop_pods
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
+from tests.simulation.scenarios.test_pod_consistency_groups import POLICY, _back_up, _start_pod, _stop_pods
 
 PVCS = ("data", "wal", "index")
 NO_PVC = {"persistentVolumeClaims": {"matchLabels": {"app": "none"}}}
@@ -33,7 +33,7 @@ def _populate(site, *names, policy="cluster"):
     return [site.plane.volume_of(name) and site.volume("team", name).content for name in names]
 
 
-def a_member_that_has_left_keeps_its_own_run(site):
+def test_a_member_that_has_left_keeps_its_own_run(site):
     _start_pod(site, "db-a", *PVCS)
     _back_up(site, "second")
     _stop_pods(site, "db-a")
@@ -45,14 +45,14 @@ def a_member_that_has_left_keeps_its_own_run(site):
     assert _populate(site, "index") == ["second"]
 
 
-def a_group_that_was_never_complete_gets_the_run_before_it(site):
+def test_a_group_that_was_never_complete_gets_the_run_before_it(site):
     _start_pod(site, "db-a", "data", "wal")
     _back_up(site, "second", failing="wal")
     _lose_the_cluster(site)
     assert _populate(site, *PVCS) == ["first", "first", "second"]
 
 
-def a_member_that_cannot_see_its_group_leaves_the_rest_pending(site):
+def test_a_member_that_cannot_see_its_group_leaves_the_rest_pending(site):
     _back_up(site, "second", failing="data")
     _start_pod(site, "db-a", "data", "wal")
     _back_up(site, "third", failing="wal")
@@ -60,7 +60,7 @@ def a_member_that_cannot_see_its_group_leaves_the_rest_pending(site):
     assert _populate(site, "data", "wal") == [None, "second"]
 
 
-def a_corrected_time_is_not_held_back_by_the_other_members(site):
+def test_a_corrected_time_is_not_held_back_by_the_other_members(site):
     _start_pod(site, "db-a", "data", "wal")
     _back_up(site, "second")
     after_second = f"{site.clock.now():%FT%TZ}"

@@ -1,4 +1,4 @@
-"""Scenes in which the status of a ClusterBackupBank is compared with what the disaster runbook brings back.
+"""Scenarios in which the status of a ClusterBackupBank is compared with what the disaster runbook brings back.
 
 The default policy runs every two hours, and its objective is three hours.
 """
@@ -8,10 +8,10 @@ from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.clock import MINUTE
-from tests.life.cluster_restore import RecoveryCluster, _SerialExecutor
-from tests.life.control_plane import PODS
-from tests.life.protection import (
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster, _SerialExecutor
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.scenarios.test_protection_status import (
     BACKUP,
     BANK,
     IN_OWN_BANK,
@@ -29,6 +29,7 @@ from tests.life.protection import (
     _runs,
     _with_hooks,
 )
+import pytest
 
 
 def prepare(clock, folder):
@@ -79,7 +80,7 @@ def _conditions(site, kind, name="cluster"):
     return str(site.get(kind, "team", name)["status"]["conditions"])
 
 
-def a_pvc_whose_policy_writes_elsewhere_is_also_backed_up_here(site):
+def test_a_pvc_whose_policy_writes_elsewhere_is_also_backed_up_here(site):
     _add_own_bank(site)
     site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "30 */2 * * *"})
     for hour in (16, 18):
@@ -90,7 +91,8 @@ def a_pvc_whose_policy_writes_elsewhere_is_also_backed_up_here(site):
     _runbook_returns(site, "orders of 18", "journal of 18")
 
 
-def the_group_of_a_policy_that_writes_elsewhere_stays_a_group(site):
+@pytest.mark.sweep
+def test_the_group_of_a_policy_that_writes_elsewhere_stays_a_group(site):
     _add_own_bank(site)
     spec = _with_hooks(site)
     spec["template"]["spec"] |= IN_OWN_BANK["template"]["spec"]
@@ -101,7 +103,7 @@ def the_group_of_a_policy_that_writes_elsewhere_stays_a_group(site):
     assert _listed(site) == {"data": "BackupsFailed", "log": "BackupsFailed"}, site.summary
 
 
-def a_member_is_protected_only_by_the_last_complete_run_of_its_group(site):
+def test_a_member_is_protected_only_by_the_last_complete_run_of_its_group(site):
     _share_a_pod(site)
     _fail_backups_of(site, "log")
     _pass(site, 2)
@@ -110,7 +112,8 @@ def a_member_is_protected_only_by_the_last_complete_run_of_its_group(site):
     assert _listed(site) == {"data": "BackupsFailed", "log": "BackupsFailed"}, site.summary
 
 
-def a_protected_group_is_restored_however_many_runs_have_failed_since(site):
+@pytest.mark.sweep
+def test_a_protected_group_is_restored_however_many_runs_have_failed_since(site):
     _share_a_pod(site)
     _fail_backups_of(site, "log")
     _write(site, "more orders", "longer journal")
@@ -120,7 +123,8 @@ def a_protected_group_is_restored_however_many_runs_have_failed_since(site):
     _runbook_returns(site, "orders", "journal")
 
 
-def a_manual_set_that_holds_a_pvc_back_ends_its_protection(site):
+@pytest.mark.sweep
+def test_a_manual_set_that_holds_a_pvc_back_ends_its_protection(site):
     site.add_pvc("team", "files", "letters")
     for pvc in ("data", "log"):
         site.create(BACKUP, "team", pvc, _of_pvc(pvc, set={"name": "both", "size": 2}))
@@ -131,7 +135,7 @@ def a_manual_set_that_holds_a_pvc_back_ends_its_protection(site):
     assert _listed(site).keys() == {"data", "log", "files"}, site.summary
 
 
-def a_chunk_that_a_drill_misses_ends_the_protection_until_the_next_backup(site):
+def test_a_chunk_that_a_drill_misses_ends_the_protection_until_the_next_backup(site):
     site.back_up_all()
     first, second = _backups_of(site, "data")
     site.stores["backups"].delete_many(_keys_of(site, first, "/chunks/"))
@@ -151,14 +155,16 @@ def a_chunk_that_a_drill_misses_ends_the_protection_until_the_next_backup(site):
     _runbook_returns(site, "orders", "journal")
 
 
-def a_manifest_that_a_policy_misses_ends_the_protection(site):
+@pytest.mark.sweep
+def test_a_manifest_that_a_policy_misses_ends_the_protection(site):
     [backup] = _backups_of(site, "data")
     site.stores["backups"].delete_many(_keys_of(site, backup, "manifest"))
     site.run(16 * MINUTE)
     assert _listed(site) == {"data": "BackupsFailed"}, site.summary
 
 
-def an_archived_backup_protects_nothing_and_is_not_lost(site):
+@pytest.mark.sweep
+def test_an_archived_backup_protects_nothing_and_is_not_lost(site):
     [backup] = _backups_of(site, "data")
     for key in _keys_of(site, backup, "manifest"):
         site.stores["backups"].archive(key)
@@ -168,7 +174,7 @@ def an_archived_backup_protects_nothing_and_is_not_lost(site):
     assert "BackupLost" not in _conditions(site, POLICY) and "loss" not in _backups_of(site, "data")[0]["status"]
 
 
-def refused_credentials_lose_no_backup(site):
+def test_refused_credentials_lose_no_backup(site):
     site.edit(PARENT, "", bank={"validation": {"interval": "5m"}})
     site.run(MINUTE)
     store = site.stores["backups"]

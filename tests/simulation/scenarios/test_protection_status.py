@@ -1,4 +1,4 @@
-"""Scenes of what "protected" means under a ClusterBackupBank: which backups count, and the default policy as a floor.
+"""Scenarios of what "protected" means under a ClusterBackupBank: which backups count, and the default policy as a floor.
 
 The objective is three hours and the default policy runs every two, so that a scene lasts hours instead of days.
 """
@@ -10,10 +10,11 @@ from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.policy.volume_selection import child_labels, child_name
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.clock import HOUR, MINUTE
-from tests.life.control_plane import CLASSES
-from tests.life.isolation_cases import DATABASE, HOOK, OWN_BANK, OWN_CLOUD
-from tests.life.shared_cluster import SECRETS, SharedCluster
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.control_plane import CLASSES
+from tests.simulation.support.isolation_cases import DATABASE, HOOK, OWN_BANK, OWN_CLOUD
+from tests.simulation.support.shared_cluster import SECRETS, SharedCluster
+import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"
@@ -109,7 +110,7 @@ def _fail_team_backups_of(site, pvc):
     site.jobs["transfer"].failure_of = failure_of
 
 
-def a_backup_of_another_pvc_neither_counts_nor_displaces_one(site):
+def test_a_backup_of_another_pvc_neither_counts_nor_displaces_one(site):
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}})
     real = {each["metadata"]["name"] for each in site.all(BACKUP)}
     _imitate(site, _of_pvc("log"), _next_run(site))
@@ -121,7 +122,7 @@ def a_backup_of_another_pvc_neither_counts_nor_displaces_one(site):
     assert _listed(site) == {"data": "TooOld"}, site.summary
 
 
-def a_backup_of_another_pvc_does_not_meet_a_teams_rpo(site):
+def test_a_backup_of_another_pvc_does_not_meet_a_teams_rpo(site):
     site.edit(PARENT, "", policy={"suspend": True})
     site.create(POLICY, "team", "db", YEARLY | {"rpo": "10m"})
     site.run(11 * MINUTE)
@@ -131,7 +132,8 @@ def a_backup_of_another_pvc_does_not_meet_a_teams_rpo(site):
     assert status["volumesCovered"] == 0 and site.volume("team", "data").id in status["lateVolumeIDs"], status
 
 
-def a_later_run_label_does_not_make_a_snapshot_younger(site):
+@pytest.mark.sweep
+def test_a_later_run_label_does_not_make_a_snapshot_younger(site):
     site.jobs["transfer"].pod_problem = "no node"
     started_at = site.clock.now()
     _imitate(site, _of_pvc("data", timeouts={"noProgress": "24h"}), _next_run(site) - timedelta(minutes=90))
@@ -145,7 +147,7 @@ def a_later_run_label_does_not_make_a_snapshot_younger(site):
     )
 
 
-def a_backup_in_the_teams_own_bank_does_not_count_for_the_default_policy(site):
+def test_a_backup_in_the_teams_own_bank_does_not_count_for_the_default_policy(site):
     _add_own_bank(site)
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}})
     before = site.get(POLICY, "team")["status"]["volumes"]
@@ -156,7 +158,7 @@ def a_backup_in_the_teams_own_bank_does_not_count_for_the_default_policy(site):
     assert len(site.all(BACKUP)) == 3, "retention has kept the backup in the cluster's bank"
 
 
-def backups_in_a_bank_of_the_team_protect_nothing(site):
+def test_backups_in_a_bank_of_the_team_protect_nothing(site):
     _add_own_bank(site)
     site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "@hourly"})
     site.edit(PARENT, "", policy={"suspend": True})
@@ -164,7 +166,7 @@ def backups_in_a_bank_of_the_team_protect_nothing(site):
     assert _runs(site, "db") and _listed(site) == {"data": "NoPolicy", "log": "NoPolicy"}, site.summary
 
 
-def the_default_policy_stands_in_for_a_whole_group_until_the_teams_policy_recovers(site):
+def test_the_default_policy_stands_in_for_a_whole_group_until_the_teams_policy_recovers(site):
     site.add_pvc("team", "cache", "pages", {"backup": "no"})
     site.create(POLICY, "team", "db", _with_hooks(site))
     _pass(site, 1)
@@ -215,7 +217,8 @@ def _restored_data(site):
     return site.volume("team", "data").content
 
 
-def a_failing_pvc_of_the_default_policy_does_not_hold_back_a_group(site):
+@pytest.mark.sweep
+def test_a_failing_pvc_of_the_default_policy_does_not_hold_back_a_group(site):
     def add_failing_pvc():
         site.add_pvc("team", "files", "letters")
         volume_id = site.volume("team", "files").id
@@ -226,7 +229,7 @@ def a_failing_pvc_of_the_default_policy_does_not_hold_back_a_group(site):
     assert _restored_data(site) == "more orders"
 
 
-def a_pvc_that_was_removed_does_not_hold_back_its_group(site):
+def test_a_pvc_that_was_removed_does_not_hold_back_its_group(site):
     _stand_in_for_a_broken_hook(site, lambda: site.kube.remove(pvc_path("team", "log")))
     assert _restored_data(site) == "more orders"
 
@@ -242,14 +245,15 @@ def _lose_a_run_of_log(site):
     _pass(site, 2)
 
 
-def same_run_goes_back_only_within_the_objective(site):
+def test_same_run_goes_back_only_within_the_objective(site):
     _lose_a_run_of_log(site)
     _pass(site, 1)
     assert _listed(site) == {"log": "BackupsFailed"}, site.summary
     assert _restored_data(site) == "more orders"
 
 
-def a_restore_can_be_repeated_after_its_run_has_missed_the_objective(site):
+@pytest.mark.sweep
+def test_a_restore_can_be_repeated_after_its_run_has_missed_the_objective(site):
     _lose_a_run_of_log(site)
     site.edit(PARENT, "", policy={"suspend": True})
     assert _restored_data(site) == "orders"
@@ -258,7 +262,8 @@ def a_restore_can_be_repeated_after_its_run_has_missed_the_objective(site):
     assert done.code == 0, done.text
 
 
-def creating_a_policy_again_postpones_no_backup(site):
+@pytest.mark.sweep
+def test_creating_a_policy_again_postpones_no_backup(site):
     for _ in range(4):
         uid = site.create(POLICY, "team", "db", YEARLY)["metadata"]["uid"]
         _pass(site, 0.8)
@@ -267,7 +272,8 @@ def creating_a_policy_again_postpones_no_backup(site):
     assert len(_runs(site)) == 2
 
 
-def a_suspended_team_policy_leaves_no_gap(site):
+@pytest.mark.sweep
+def test_a_suspended_team_policy_leaves_no_gap(site):
     site.create(POLICY, "team", "db", OF_THE_DATABASE | {"schedule": "30 14 * * *"})
     _pass(site, 2)
     site.edit(POLICY, "team", "db", suspend=True)
@@ -276,7 +282,8 @@ def a_suspended_team_policy_leaves_no_gap(site):
     assert _counts(site) == {"protected": 2} and len(_runs(site)) == 2, site.summary
 
 
-def a_suspended_default_policy_is_no_floor(site):
+@pytest.mark.sweep
+def test_a_suspended_default_policy_is_no_floor(site):
     site.edit(PARENT, "", policy={"suspend": True})
     site.create(POLICY, "team", "db", YEARLY)
     _pass(site, 3.2)
@@ -284,7 +291,8 @@ def a_suspended_default_policy_is_no_floor(site):
     assert len(_runs(site)) == 1 and _listed(site) == {"data": "TooOld", "log": "TooOld"}, site.summary
 
 
-def a_suspended_run_is_not_made_up_for(site):
+@pytest.mark.sweep
+def test_a_suspended_run_is_not_made_up_for(site):
     site.edit(PARENT, "", policy={"suspend": True})
     _pass(site, 3.2)
     site.edit(PARENT, "", policy={"suspend": False})
@@ -292,14 +300,15 @@ def a_suspended_run_is_not_made_up_for(site):
     assert len(_runs(site)) == 1
 
 
-def a_teams_own_remaining_pvcs_is_no_floor(site):
+@pytest.mark.sweep
+def test_a_teams_own_remaining_pvcs_is_no_floor(site):
     site.create(POLICY, "team", "db", YEARLY)
     site.create(POLICY, "team", "rest", {"schedule": "@hourly", "rpo": "1h", "selector": {"remainingPVCs": True}})
     _pass(site, 3.2)
     assert not _runs(site, "rest") and len(_runs(site)) == 2
 
 
-def a_lost_pvc_is_a_problem_and_an_unbound_one_is_not(site):
+def test_a_lost_pvc_is_a_problem_and_an_unbound_one_is_not(site):
     late = site.kube.get(f"{CLASSES}/fast") | {
         "metadata": {"name": "late"},
         "volumeBindingMode": "WaitForFirstConsumer",
@@ -323,7 +332,7 @@ def _fail_all_backups(site):
     site.jobs["transfer"].failure_of = lambda request: failure if isinstance(request, BackupTransfer) else None
 
 
-def a_recreated_pvc_is_told_from_a_restored_one(site):
+def test_a_recreated_pvc_is_told_from_a_restored_one(site):
     old = site.plane.volume_of("log")
     _fail_all_backups(site)  # also those of the run after the rollback
     assert site.command("rollback", "--pvc", "log", "-n", "team", "--yes").code == 0
@@ -341,7 +350,7 @@ def a_recreated_pvc_is_told_from_a_restored_one(site):
     assert site.summary["retainedVolumes"] == [retained] and retained["sizeBytes"] == 1 << 30
 
 
-def a_selector_that_cannot_match_is_reported_and_the_rest_is_served(site):
+def test_a_selector_that_cannot_match_is_reported_and_the_rest_is_served(site):
     site.add_pvc("team-a", "data", "orders")
     names = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["team", "team-*"]}
     site.edit(PARENT, "", namespaceSelector={"matchExpressions": [names]})
@@ -350,7 +359,7 @@ def a_selector_that_cannot_match_is_reported_and_the_rest_is_served(site):
     assert "team-*" in str(site.summary["conditions"]) and len(_runs(site)) == 2
 
 
-def a_bank_that_a_finalizer_holds_shows_no_outdated_verdict(site):
+def test_a_bank_that_a_finalizer_holds_shows_no_outdated_verdict(site):
     path = object_path(BANK, "team", "cluster")
     site.kube.merge_patch(path, {"metadata": {"finalizers": ["example.org/hold"]}})
     site.kube.remove(path)

@@ -1,19 +1,20 @@
-"""Scenes of what `get`, `describe`, `doctor` and the web UI tell a team and an administrator about their PVCs."""
+"""Scenarios of what `get`, `describe`, `doctor` and the web UI tell a team and an administrator about their PVCs."""
 
 import json
 import re
 import shlex
 
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from tests.life import cluster_commands
-from tests.life.clock import MINUTE
-from tests.life.cluster_commands import OPERATOR
-from tests.life.cluster_ui import _lists
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.scenarios import test_cluster_bank_commands
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_cluster_bank_commands import OPERATOR
+from tests.simulation.scenarios.test_cluster_bank_ui_and_metrics import _lists
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 
 def prepare(clock, folder):
-    site = cluster_commands.prepare(clock, folder)
+    site = test_cluster_bank_commands.prepare(clock, folder)
     site.run(6 * MINUTE)
     return site
 
@@ -26,7 +27,7 @@ def _states(site):
     return {row["claim"]: row["state"] for row in _lists(site).rows["volumes"] if not row["superseded"]}
 
 
-def lists_lead_with_the_namespace_and_the_pvc(site):
+def test_lists_lead_with_the_namespace_and_the_pvc(site):
     assert _headings(site.admin("get backups -A").out)[0][:3] == ["NAMESPACE", "PVC", "NAME"]
     assert re.search("Protected: +team/data", site.team("get").out)
     site.add_pvc("team", "logs", "lines", gib=2)
@@ -41,7 +42,7 @@ def lists_lead_with_the_namespace_and_the_pvc(site):
     assert "Omit --all-namespaces" in site.team("get -A", 66).text
 
 
-def a_team_checks_the_age_of_its_backups_without_the_cloud(site):
+def test_a_team_checks_the_age_of_its_backups_without_the_cloud(site):
     site.add_pvc("team", "logs", "lines")
     site.run(2 * MINUTE)
     assert "2 checked, 0 overdue" in site.team_lists("get volumes --max-age 1h").text
@@ -53,7 +54,8 @@ def a_team_checks_the_age_of_its_backups_without_the_cloud(site):
     assert not site.refused, site.refused
 
 
-def diverged_pvcs_are_a_problem_of_a_cluster_that_stays_protected(site):
+@pytest.mark.sweep
+def test_diverged_pvcs_are_a_problem_of_a_cluster_that_stays_protected(site):
     (folder := site.folder / "b").mkdir()
     other = SharedCluster(site.clock, folder, seed=2)
     other.stores = site.stores
@@ -73,7 +75,7 @@ def diverged_pvcs_are_a_problem_of_a_cluster_that_stays_protected(site):
     assert re.search("Diverged: +team/data", other.command("get", "-A", "--problems").out)
 
 
-def a_stopped_operator_is_reported(site):
+def test_a_stopped_operator_is_reported(site):
     lines = ("get -A --problems", "get cbank", "describe cbank/cluster")
     assert not any("NotSeen" in site.admin(line).text for line in lines)
     assert _states(site) == {"team/data": "Protected", "shop/data": "Protected"}
@@ -94,7 +96,8 @@ def a_stopped_operator_is_reported(site):
     assert not any("NotSeen" in site.admin(line).text for line in lines)
 
 
-def a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
+@pytest.mark.sweep
+def test_a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
     old = site.volume("team", "data").id
     site.team("rollback --pvc data --yes")
     site.run(2 * MINUTE)
@@ -112,7 +115,7 @@ def a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
     assert "retained" not in site.team("get").out and not _lists(site).rows["retained"]
 
 
-def a_pvc_has_one_row_after_rollbacks_and_an_undo(site):
+def test_a_pvc_has_one_row_after_rollbacks_and_an_undo(site):
     volume_ids = {site.volume("team", "data").id}
     for line in ("rollback", "rollback", "rollback --undo"):
         site.team(f"{line} --pvc data --yes --wait")
@@ -137,7 +140,8 @@ def a_pvc_has_one_row_after_rollbacks_and_an_undo(site):
     assert "Omit --all-namespaces" in site.team("get volumes -A", 66).text
 
 
-def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
+@pytest.mark.sweep
+def test_a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
     path = pvc_path("team", "data")
     site.kube.delete(path, site.kube.get(path)["metadata"]["uid"])
     site.run(30)
@@ -152,7 +156,7 @@ def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
         site.admin("get cbank"),
     ):
         assert f"`{command}`" in done.out, done.text
-    with cluster_commands._store(site):
+    with test_cluster_bank_commands._store(site):
         assert "recreated empty: team/data" in site.admin("init --cluster --now", 64).text
     site.team(f"{command.removeprefix('cinderbank ')} --yes")
     assert site.volume("team", "data").content == "orders"

@@ -1,8 +1,9 @@
-"""Scenes in which a bank silently loses data, under the default settings of a ClusterBackupBank."""
+"""Scenarios in which a bank silently loses data, under the default settings of a ClusterBackupBank."""
 
 from cinderbank.api.view import AnyKind
-from tests.life.clock import DAY, MINUTE
-from tests.life.reused_names import Names
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.scenarios.test_reused_namespace_names import Names
+import pytest
 
 
 def prepare(clock, folder):
@@ -43,7 +44,7 @@ def _check(site, namespace):
     return intact.status, intact.message
 
 
-def a_rotten_chunk_does_not_spoil_all_later_backups(site):
+def test_a_rotten_chunk_does_not_spoil_all_later_backups(site):
     _flip_a_bit(site)
     _pass_a_month(site)
     site.run(15 * MINUTE)
@@ -52,7 +53,8 @@ def a_rotten_chunk_does_not_spoil_all_later_backups(site):
     assert _restore(site).code == 0
 
 
-def zero_days_turn_the_read_back_off(site):
+@pytest.mark.sweep
+def test_zero_days_turn_the_read_back_off(site):
     site.edit("ClusterBackupBank", "", bank={"readBackDays": 0})
     site.run(MINUTE)
     _flip_a_bit(site)
@@ -60,7 +62,7 @@ def zero_days_turn_the_read_back_off(site):
     assert len(_losses(site)) > 1 and not [key for key in site.stores["backups"].objects if "/scrub/" in key]
 
 
-def a_check_finds_that_the_backups_of_one_volume_have_vanished(site):
+def test_a_check_finds_that_the_backups_of_one_volume_have_vanished(site):
     objects = site.stores["backups"].objects
     [backup_id] = [each["status"]["backupID"] for each in site.all("VolumeBackup")]
     site.add_pvc("team", "logs", "journal")
@@ -75,7 +77,8 @@ def a_check_finds_that_the_backups_of_one_volume_have_vanished(site):
     assert done.code == 1 and max(sessions) in done.text, done.text
 
 
-def an_empty_bank_passes_only_its_scheduled_checks(site):
+@pytest.mark.sweep
+def test_an_empty_bank_passes_only_its_scheduled_checks(site):
     site.add_namespace("empty")
     site.add_pvc("empty", "cache", labels={"backup": "no"})
     site.edit("ClusterBackupBank", "", policy={"exclude": {"matchLabels": {"backup": "no"}}})

@@ -9,11 +9,12 @@ from cinderbank.cli.exit_codes import REFUSED
 from cinderbank.errors import AuthRefused, Forbidden, Unavailable
 from cinderbank.kube.paths import kind_path, object_path, secret_path
 from cinderbank.model import API_VERSION
-from tests.life.clock import HOUR, MINUTE
-from tests.life.forks import in_fork
-from tests.life.messages import mentions
-from tests.life.site import Site
-from tests.life.team import DISKS, Team
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import DISKS, Team
+import pytest
 
 BANK, BACKUP, POLICY, RESTORE = "BackupBank", "VolumeBackup", "VolumeBackupPolicy", "VolumeRestore"
 CLOUD = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}}
@@ -105,7 +106,7 @@ class Shop:
 # Banks that accept no backups.
 
 
-def backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
+def test_backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
     shop.make_read_only()
     shop.back_up_in_every_way()
     shop.site.run(20 * MINUTE)
@@ -119,7 +120,7 @@ def backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
     assert [each.status.phase for each in shop.new_backups()] == ["Completed"] * 4
 
 
-def credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
+def test_credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
     shop.refuse_writes()  # the BackupBank is still Ready
     shop.back_up_in_every_way()
     shop.site.run(30)
@@ -134,7 +135,8 @@ def credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
     shop.deletes_new_backups()
 
 
-def a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=1):
+@pytest.mark.sweep
+def test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=1):
     def after(ticks):
         def count(key):
             nonlocal ticks
@@ -161,11 +163,11 @@ def a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=1):
     assert ticks > 50
 
 
-def a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
-    a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=9)
+def test_a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
+    test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=9)
 
 
-def a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
+def test_a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     shop.trigger("nightly")
     shop.site.run(5 * MINUTE)
     shop.site.clock.advance(49 * HOUR)  # until then, no triggered backup expires
@@ -190,7 +192,7 @@ def a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     assert all(shop.policy(app).holds("Ready") for app in DISKS) and shop.cloud.snapshots_made >= len(shop.team.disks)
 
 
-def a_policy_on_a_read_only_bank_populates_claims(shop):
+def test_a_policy_on_a_read_only_bank_populates_claims(shop):
     contents = [each.volume.content for each in shop.team.of("db")]
     shop.make_read_only()
     shop.team.lose_the_cluster()
@@ -201,7 +203,7 @@ def a_policy_on_a_read_only_bank_populates_claims(shop):
     shop.has_begun_nothing()
 
 
-def commands_refuse_a_read_only_bank(shop):
+def test_commands_refuse_a_read_only_bank(shop):
     shop.back_up("canceled", cancel=True)
     shop.site.run(MINUTE)
     shop.make_read_only()
@@ -226,7 +228,8 @@ def commands_refuse_a_read_only_bank(shop):
     shop.runs("backup --pvc wal --bank offsite")
 
 
-def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=1):
+@pytest.mark.sweep
+def test_what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=1):
     def fail(verb, error):
         shop.site.faults.lasting[verb] = error
 
@@ -275,14 +278,14 @@ def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride
         in_fork(partial(ends, trouble, deletes))
 
 
-def what_has_created_nothing_is_canceled_and_deleted_in_some_troubles(shop):
-    what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=7)
+def test_what_has_created_nothing_is_canceled_and_deleted_in_some_troubles(shop):
+    test_what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=7)
 
 
 # Volumes that hang.
 
 
-def snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
+def test_snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
     """The project has a quota of ten snapshots, and Cinder deletes none that is still being created."""
     sick = [shop.cloud.add_volume(shop.cloud.new_id("volume"), metadata={"backup": "nightly"}).id for _ in range(4)]
 

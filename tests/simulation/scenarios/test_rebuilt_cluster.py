@@ -6,10 +6,10 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.model import API_VERSION
-from tests.life import events
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.life import Life
-from tests.life.messages import mentions
+from tests.simulation.support.one_team import events
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.one_team.driver import Life
+from tests.simulation.support.messages import mentions
 
 PLACES = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}, "bankRef": {"name": "main"}}
 
@@ -67,7 +67,7 @@ class Scene:
         self.run(5 * MINUTE)
 
 
-def policies_adopt(scene):
+def test_policies_adopt(scene):
     apps = ("db", "web", "nightly")
     for app in apps:
         rules = dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly"))
@@ -103,7 +103,7 @@ def policies_adopt(scene):
     assert all(scene.policy(app).holds("RetentionApplied") for app in apps)
 
 
-def a_backup_from_git_stands_for_the_old_one(scene):
+def test_a_backup_from_git_stands_for_the_old_one(scene):
     claim, disk = {"persistentVolumeClaim": {"name": "data-db-0"}}, scene.team.disks["data-db-0"]
     scene.run(MINUTE)
     git = scene.new("VolumeBackup", "before-upgrade", source=claim, deletionPolicy="Delete", **PLACES)
@@ -145,7 +145,7 @@ def a_backup_from_git_stands_for_the_old_one(scene):
     assert [each.id for each in scene.team.stored(disk)] == [old_id]
 
 
-def a_dated_backup_takes_no_later_snapshot(scene):
+def test_a_dated_backup_takes_no_later_snapshot(scene):
     scene.change("VolumeBackupPolicy", "db", retention={"keepLast": 1})
 
     def exported():
@@ -176,7 +176,7 @@ def a_dated_backup_takes_no_later_snapshot(scene):
         assert (scene.backup(name).status.phase, scene.backup(name).condition("Ready").reason) == ("Failed", reason)
 
 
-def an_adopted_backup_that_is_damaged_is_never_ready(scene):
+def test_an_adopted_backup_that_is_damaged_is_never_ready(scene):
     scene.run(DAY)
     damaged = events.damage_a_backup_and_check(scene.life)
     scene.run(20 * MINUTE)
@@ -188,7 +188,7 @@ def an_adopted_backup_that_is_damaged_is_never_ready(scene):
     assert scene.backup("old").status.adopted and scene.backup("old").condition("Ready").reason == "BackupDamaged"
 
 
-def commands_schedule_and_delete(scene):
+def test_commands_schedule_and_delete(scene):
     def runs(words, code=0):
         done = scene.site.command(*words.split())
         assert done.code == code, done.text

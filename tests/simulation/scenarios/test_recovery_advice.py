@@ -1,13 +1,14 @@
-"""Scenes of what the commands around a cluster's recovery report and advise."""
+"""Scenarios of what the commands around a cluster's recovery report and advise."""
 
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
-from tests.life import cluster_restore
-from tests.life.clock import MINUTE
-from tests.life.cluster_restore import PARENT
-from tests.life.control_plane import CLASSES, DRIVER
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import PARENT
+from tests.simulation.support.control_plane import CLASSES, DRIVER
+import pytest
 
-prepare = cluster_restore.prepare
+prepare = test_recovery_of_all_namespaces.prepare
 
 
 def _says(site, line, code):
@@ -16,7 +17,8 @@ def _says(site, line, code):
     return done.text
 
 
-def slow_restores_are_not_reported_as_unseen(site):
+@pytest.mark.sweep
+def test_slow_restores_are_not_reported_as_unseen(site):
     site.fail_over()
     create = site.kube.create
 
@@ -30,7 +32,7 @@ def slow_restores_are_not_reported_as_unseen(site):
     assert "NotSeen" not in site.restore("--yes", "--wait").text
 
 
-def a_refused_namespace_is_not_blamed_on_openstack(site):
+def test_a_refused_namespace_is_not_blamed_on_openstack(site):
     site.fail_over()
     create = site.kube.create
 
@@ -45,13 +47,14 @@ def a_refused_namespace_is_not_blamed_on_openstack(site):
     assert text.count("create it yourself") == 2 and "member" not in text, text
 
 
-def a_terminating_namespace_needs_no_init(site):
+def test_a_terminating_namespace_needs_no_init(site):
     site.kube.put(namespace_path("old"), {"metadata": {"name": "old", "deletionTimestamp": "2027-01-04T12:00:00Z"}})
     text = _says(site, "restore --all-pvcs -n old --yes", 66)
     assert "Terminating" in text and "init" not in text, text
 
 
-def an_outdated_pvc_is_moved_back(site):
+@pytest.mark.sweep
+def test_an_outdated_pvc_is_moved_back(site):
     original = site.plane.volume_of("data", "shop")["spec"]["csi"]["volumeHandle"]
     site.fail_over()
     site.restore("--yes", "--wait")
@@ -67,14 +70,15 @@ def an_outdated_pvc_is_moved_back(site):
     assert "cinderbank move" not in problems["team/data"]["action"] and "empty" in problems["team/data"]["meaning"]
 
 
-def missing_chunks_are_shown_before_the_confirmation(site):
+def test_missing_chunks_are_shown_before_the_confirmation(site):
     store = site.stores["backups"]
     store.delete_many([it for it in store.objects if "/shop/" in it and "/chunks/" in it])
     site.fail_over()
     site.restore(code=1, says=["chunks are missing", "cannot be queried from here", "Nothing was restored"])
 
 
-def unbound_pvcs_do_not_spoil_a_manual_run(site):
+@pytest.mark.sweep
+def test_unbound_pvcs_do_not_spoil_a_manual_run(site):
     site.kube.create(
         CLASSES, {"metadata": {"name": "late"}, "provisioner": DRIVER, "volumeBindingMode": "WaitForFirstConsumer"}
     )
@@ -91,7 +95,7 @@ def unbound_pvcs_do_not_spoil_a_manual_run(site):
     site.sync({("team", "data"): "last orders"})
 
 
-def a_selector_that_matches_nothing_is_a_problem(site):
+def test_a_selector_that_matches_nothing_is_a_problem(site):
     assert "NothingSelected" not in _says(site, "get -A --problems", 0)
     site.edit(PARENT, "", namespaceSelector={"matchLabels": {"backup": "typo"}})
     site.run(2 * MINUTE)

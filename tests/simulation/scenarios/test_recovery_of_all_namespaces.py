@@ -1,4 +1,4 @@
-"""Scenes of `restore --all-pvcs --all-namespaces` at a recovery site that has only the ClusterBackupBank."""
+"""Scenarios of `restore --all-pvcs --all-namespaces` at a recovery site that has only the ClusterBackupBank."""
 
 import base64
 import json
@@ -8,9 +8,10 @@ from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
 from cinderbank.mappings import deep_merge
-from tests.life.clock import DAY, HOUR
-from tests.life.shared_cluster import SECRETS, SPEC
-from tests.life.two_clusters import ReplaceableCluster
+from tests.simulation.support.clock import DAY, HOUR
+from tests.simulation.support.shared_cluster import SECRETS, SPEC
+from tests.simulation.support.two_clusters import ReplaceableCluster
+import pytest
 
 PARENT, BACKUP, RESTORE = "ClusterBackupBank", "VolumeBackup", "VolumeRestore"
 DATA = {("shop", "data"): "prices", ("team", "data"): "orders", ("team", "logs"): "lines"}
@@ -67,7 +68,8 @@ def _restores_the_plan(site, *options):
     assert {it["status"]["resolved"]["backupID"] for it in items} == planned
 
 
-def one_command_restores_all_namespaces_and_backups_start(site):
+@pytest.mark.sweep
+def test_one_command_restores_all_namespaces_and_backups_start(site):
     site.fail_over(namespaceSelector={"matchLabels": {"backup": "yes"}})
     _restores_the_plan(site)
     site.restore("--wait", says=["already has"])
@@ -81,7 +83,8 @@ def one_command_restores_all_namespaces_and_backups_start(site):
     assert site.restored() == [*DATA] and site.volume("team", "data").content == "newer orders"
 
 
-def the_runbook_starts_backups_in_a_bank_that_was_read_only(site):
+@pytest.mark.sweep
+def test_the_runbook_starts_backups_in_a_bank_that_was_read_only(site):
     site.fail_over(bank={"accessMode": "ReadOnly"})
     site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": b"clouds: {openstack: {}}"})
     _restores_the_plan(site, "--cluster-bank=cluster", "--site=site-a", "--same-run")
@@ -93,7 +96,8 @@ def the_runbook_starts_backups_in_a_bank_that_was_read_only(site):
     assert site.summary["pvcs"]["protected"] == 3, site.summary
 
 
-def the_runbook_restores_an_own_bank_beside_a_cluster_bank(site):
+@pytest.mark.sweep
+def test_the_runbook_restores_an_own_bank_beside_a_cluster_bank(site):
     site.fail_over()
     site.restore("--cluster-bank=cluster", "--exclude-namespace=shop", "--yes", "--wait")
     site.add_namespace("shop")
@@ -108,7 +112,7 @@ def the_runbook_restores_an_own_bank_beside_a_cluster_bank(site):
     site.sync()
 
 
-def a_plan_creates_nothing(site):
+def test_a_plan_creates_nothing(site):
     site.fail_over()
     site.run(30)
     before = set(site.kube.objects), dict(site.stores["backups"].objects)
@@ -120,7 +124,7 @@ def a_plan_creates_nothing(site):
     assert before == (set(site.kube.objects), site.stores["backups"].objects)
 
 
-def a_plan_reads_no_object_twice(site):
+def test_a_plan_reads_no_object_twice(site):
     site.fail_over()
     site.run(30)
     site.plan()
@@ -128,7 +132,7 @@ def a_plan_reads_no_object_twice(site):
     assert 0 < len(keys) == len(set(keys)), keys
 
 
-def wrong_options_are_refused(site):
+def test_wrong_options_are_refused(site):
     site.fail_over()
     for option in ("--map-namespace=team=shop", "--credentials=mine", "--standby=as-is", "--exclude-namespace=tem"):
         site.restore("--yes", option, code=64)
@@ -142,7 +146,8 @@ def wrong_options_are_refused(site):
     site.restore("--dry-run", "--cluster-bank=cluster", says=["old/main"])
 
 
-def a_namespace_without_a_backup_of_the_chosen_site_is_an_error(site):
+@pytest.mark.sweep
+def test_a_namespace_without_a_backup_of_the_chosen_site_is_an_error(site):
     site.fail_over()
     site.restore("--yes", "--wait")
     site.sync()
@@ -153,7 +158,7 @@ def a_namespace_without_a_backup_of_the_chosen_site_is_an_error(site):
     assert site.restored() == [("team", "data"), ("team", "logs")]
 
 
-def a_wrong_prefix_or_key_is_an_error(site):
+def test_a_wrong_prefix_or_key_is_an_error(site):
     site.fail_over(bank={"s3": {"prefix": "typo"}})
     site.restore("--yes", code=66, says=["/typo has no backup"])
     site.fail_over(bank={"s3": {"prefix": "production/team"}})
@@ -164,7 +169,7 @@ def a_wrong_prefix_or_key_is_an_error(site):
     assert not site.kube.get(namespace_path("team"))
 
 
-def namespaces_that_would_get_no_bank_are_reported(site):
+def test_namespaces_that_would_get_no_bank_are_reported(site):
     site.fail_over(namespaceSelector={"matchExpressions": [{"key": "tier", "operator": "Exists"}]})
     site.add_namespace("shop")
     site.restore("--yes", code=1, says=["label it", "create it with its labels"])
@@ -174,7 +179,8 @@ def namespaces_that_would_get_no_bank_are_reported(site):
     assert site.restored() == [("shop", "data")]
 
 
-def a_failure_costs_only_its_namespace(site):
+@pytest.mark.sweep
+def test_a_failure_costs_only_its_namespace(site):
     create = site.kube.create
     for is_refused in (
         lambda path, body: body["metadata"].get("name") == "team",
@@ -196,7 +202,8 @@ def a_failure_costs_only_its_namespace(site):
     site.sync()
 
 
-def an_interrupted_command_is_repeated(site):
+@pytest.mark.sweep
+def test_an_interrupted_command_is_repeated(site):
     site.fail_over()
     for requests in range(20, 500, 5):
         if site.command(*COMMAND, "--yes", requests=requests):
@@ -206,7 +213,8 @@ def an_interrupted_command_is_repeated(site):
     assert requests > 30 and site.restored() == [*DATA] and len(site.cloud.volumes) == 3
 
 
-def deleted_namespaces_empty_banks_and_stray_folders_are_shown(site):
+@pytest.mark.sweep
+def test_deleted_namespaces_empty_banks_and_stray_folders_are_shown(site):
     for path in [it for it in site.kube.objects if "/namespaces/shop" in it]:
         site.kube.drop(path)
     site.run(3 * DAY, may_doze=True)
@@ -221,7 +229,8 @@ def deleted_namespaces_empty_banks_and_stray_folders_are_shown(site):
     assert not any(site.kube.get(namespace_path(it)) for it in ("shop", "notes", "empty"))
 
 
-def a_backup_is_restored_only_into_the_namespace_of_its_bank(site):
+@pytest.mark.sweep
+def test_a_backup_is_restored_only_into_the_namespace_of_its_bank(site):
     site.add_pvc("team", "forged", "wrong prices")
     tags = {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}
     site.create(BACKUP, "team", "forged", {"source": {"volumeID": site.volume("team", "forged").id}, "tags": tags})
@@ -234,7 +243,8 @@ def a_backup_is_restored_only_into_the_namespace_of_its_bank(site):
     site.sync()
 
 
-def a_rehearsal_restores_an_earlier_run_and_writes_nothing(site):
+@pytest.mark.sweep
+def test_a_rehearsal_restores_an_earlier_run_and_writes_nothing(site):
     as_of = site.clock.now().isoformat()
     site.run(60)
     site.volume("team", "data").content = "damaged"
@@ -247,7 +257,8 @@ def a_rehearsal_restores_an_earlier_run_and_writes_nothing(site):
     assert site.stores["backups"].objects == before
 
 
-def the_plan_goes_back_to_a_complete_run(site):
+@pytest.mark.sweep
+def test_the_plan_goes_back_to_a_complete_run(site):
     before = set((store := site.stores["backups"]).objects)
     site.volume("team", "data").content = "orders without their log"
     site.back_up_all()
@@ -257,7 +268,8 @@ def the_plan_goes_back_to_a_complete_run(site):
     site.sync()
 
 
-def a_backup_that_was_not_confirmed_is_not_restored(site):
+@pytest.mark.sweep
+def test_a_backup_that_was_not_confirmed_is_not_restored(site):
     before, create = set((store := site.stores["backups"]).objects), site.kube.create
     site.back_up_all()
     late = {key: body for key, body in store.objects.items() if key not in before and "/team/" in key}
@@ -274,7 +286,8 @@ def a_backup_that_was_not_confirmed_is_not_restored(site):
     assert site.restored() == [("shop", "data")]
 
 
-def the_copy_is_restored_when_the_main_bucket_is_lost(site):
+@pytest.mark.sweep
+def test_the_copy_is_restored_when_the_main_bucket_is_lost(site):
     offsite = {"s3": {"bucket": "offsite"}}
     site.install("offsite", bank=offsite, policy=None)
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
@@ -286,7 +299,8 @@ def the_copy_is_restored_when_the_main_bucket_is_lost(site):
     site.sync()
 
 
-def pvcs_that_git_has_created_are_not_overwritten(site):
+@pytest.mark.sweep
+def test_pvcs_that_git_has_created_are_not_overwritten(site):
     site.fail_over()
     site.add_pvc("shop", "data", "empty")
     source = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "cluster"}

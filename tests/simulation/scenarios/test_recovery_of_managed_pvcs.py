@@ -11,13 +11,14 @@ from cinderbank.lineage import PVC_METADATA_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
-from tests.life.claim_commands import RESERVE as RUNBOOK
-from tests.life.claim_commands import _kill_at_every_request
-from tests.life.clock import HOUR, MINUTE
-from tests.life.control_plane import PODS
-from tests.life.messages import mentions
-from tests.life.site import Site
-from tests.life.team import Team
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import RESERVE as RUNBOOK
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import _kill_at_every_request
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import Team
+import pytest
 
 RECORD = (OWNER_TAG, CONTROLLED_TAG, MANAGER_TAG)
 INSTANCE = "app.kubernetes.io/instance"
@@ -113,7 +114,7 @@ class Scene:
 prepare = Scene
 
 
-def only_the_pvcs_of_controllers_exist_before_the_sync(scene):
+def test_only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     created = {"pg-1": CNPG, "pg-x7kq": RANDOM_NAMES, "data-kafka-0": {"labels": {MANAGED_BY: "kafka-operator"}}}
     reserved = {"files": HELM, "pg-scratch": CNPG | _owned("v1", "Pod"), "data-pg-0": _owned("apps/v1", "StatefulSet")}
     scene.lose(created | reserved)
@@ -131,7 +132,7 @@ def only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     assert [scene.volume(name).content for name in reserved] == [*reserved]
 
 
-def an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
+def test_an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
     scene.store_tags(without=RECORD)
     created = {"pg-1": CNPG, "pg-x7kq": RANDOM_NAMES}
     scene.lose(created | {"files": HELM, "plain": {}})
@@ -140,7 +141,7 @@ def an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
     scene.offers(created)
 
 
-def a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
+def test_a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
     scene.store_tags(without=(*RECORD, PVC_METADATA_TAG))
     scene.lose({"pg-1": CNPG})
     for words in ("restore --all-pvcs --dry-run", RUNBOOK, RUNBOOK):
@@ -150,7 +151,8 @@ def a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
     assert "may begin" in scene.runs(RUNBOOK) and scene.volume("pg-1").content == "pg-1"
 
 
-def a_mapped_namespace_keeps_the_labels_of_the_controller(scene):
+@pytest.mark.sweep
+def test_a_mapped_namespace_keeps_the_labels_of_the_controller(scene):
     scene.store_tags(changed={PVC_NAMESPACE_TAG: "old"})
     created = {"pg-1": CNPG, "pg-x7kq": deep_merge(RANDOM_NAMES, {"labels": {"db.example.com/namespace": "old"}})}
     scene.lose(created)
@@ -159,7 +161,8 @@ def a_mapped_namespace_keeps_the_labels_of_the_controller(scene):
     scene.offers(created)
 
 
-def an_earlier_reservation_is_not_enough(scene):
+@pytest.mark.sweep
+def test_an_earlier_reservation_is_not_enough(scene):
     scene.lose({"pg-1": CNPG})
     scene.runs(f"{RUNBOOK} --set target.persistentVolumeClaim.mode=Reserve")
     scene.offers({})
@@ -170,7 +173,7 @@ def an_earlier_reservation_is_not_enough(scene):
     scene.offers({"pg-1": CNPG})
 
 
-def a_former_primary_is_not_offered_to_the_controller(scene):
+def test_a_former_primary_is_not_offered_to_the_controller(scene):
     scene.back_up({"pg-1": CNPG})
     before = scene.site.clock.now()
     for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
@@ -182,7 +185,7 @@ def a_former_primary_is_not_offered_to_the_controller(scene):
     scene.offers({"pg-2": CNPG})
 
 
-def a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
+def test_a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
     scene.back_up({"pg-1": CNPG})
     scene.runs("backup --pvc pg-1 --wait")
     for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
@@ -192,7 +195,8 @@ def a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
     scene.offers({"pg-2": CNPG})
 
 
-def a_repeated_backup_does_not_outdate_the_others(scene):
+@pytest.mark.sweep
+def test_a_repeated_backup_does_not_outdate_the_others(scene):
     def fail(claim):
         for jobs in scene.site.jobs.values():
             jobs.failure_of = lambda it: (
@@ -210,14 +214,15 @@ def a_repeated_backup_does_not_outdate_the_others(scene):
     scene.offers({"pg-1": CNPG, "pg-2": CNPG})
 
 
-def a_controller_that_has_started_with_another_name_is_noticed(scene):
+def test_a_controller_that_has_started_with_another_name_is_noticed(scene):
     scene.lose({"pg-x7kq": RANDOM_NAMES})
     scene.create({"pg-b2zz": RANDOM_NAMES})
     said = scene.runs(RUNBOOK, 1)
     assert "ControllerStarted" in said and "pg-b2zz" in said and not scene.restores()
 
 
-def the_runbook_is_killed_at_every_request(scene):
+@pytest.mark.nightly
+def test_the_runbook_is_killed_at_every_request(scene):
     def check(said):
         assert "may begin" in said and len(scene.restores()) == 3
         scene.offers({"pg-1": CNPG, "pg-2": CNPG})

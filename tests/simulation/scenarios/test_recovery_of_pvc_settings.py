@@ -1,4 +1,4 @@
-"""Scenes in which a PVC comes back with its request and its reclaim policy, and never with an empty volume."""
+"""Scenarios in which a PVC comes back with its request and its reclaim policy, and never with an empty volume."""
 
 import re
 
@@ -7,8 +7,8 @@ import pytest
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.kube.pvc.client import RESIZE_REQUIRED
-from tests.life import cluster_restore
-from tests.life.clock import HOUR, MINUTE
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import HOUR, MINUTE
 
 RUNBOOK = ("--cluster-bank=cluster", "--site=site-a", "--same-run", "--yes", "--wait")
 CONFIG = {"resources": {"requests": {"storage": "1500Mi"}}}
@@ -16,7 +16,7 @@ CONFIG = {"resources": {"requests": {"storage": "1500Mi"}}}
 
 def prepare(clock, folder):
     """Besides the usual PVCs there is team/config, with 1500Mi and a retained volume."""
-    site = cluster_restore.prepare(clock, folder)
+    site = test_recovery_of_all_namespaces.prepare(clock, folder)
     site.add_pvc("team", "config", "settings", **CONFIG)
     _set_policy(site, site.plane.volume_of("config"), "Retain")
     site.back_up_all()
@@ -60,7 +60,7 @@ def _reserved_volume(site):
     return found
 
 
-def a_recovery_gives_back_each_reclaim_policy(site):
+def test_a_recovery_gives_back_each_reclaim_policy(site):
     _recover(site)
     site.add_pvc("team", "config", **CONFIG)
     site.sync()
@@ -74,7 +74,7 @@ def a_recovery_gives_back_each_reclaim_policy(site):
     assert volume.id in site.cloud.volumes
 
 
-def a_deleted_pvc_comes_back_as_it_was_and_a_copy_gets_the_policy_of_its_class(site):
+def test_a_deleted_pvc_comes_back_as_it_was_and_a_copy_gets_the_policy_of_its_class(site):
     site.kube.remove(pvc_path("team", "config"))
     site.run(MINUTE)
     for options in ("", "--to-pvc copy", "--to-pvc larger --size-gib 3"):
@@ -84,7 +84,7 @@ def a_deleted_pvc_comes_back_as_it_was_and_a_copy_gets_the_policy_of_its_class(s
     assert _state(site, "larger") == ("settings", "3Gi", "Delete")
 
 
-def the_populator_gives_back_retain(site):
+def test_the_populator_gives_back_retain(site):
     site.kube.remove(pvc_path("team", "config"))
     site.run(MINUTE)
     source = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "cluster"}
@@ -93,7 +93,7 @@ def the_populator_gives_back_retain(site):
     assert _state(site, "config") == ("settings", "1500Mi", "Retain")
 
 
-def an_enlarged_pvc_is_refused_until_the_printed_command_has_run(site):
+def test_an_enlarged_pvc_is_refused_until_the_printed_command_has_run(site):
     _recover(site)
     _set_policy(site, _reserved_volume(site), "Retain")
     command = _printed_command(site, gib=2)
@@ -105,14 +105,15 @@ def an_enlarged_pvc_is_refused_until_the_printed_command_has_run(site):
     assert "has ended" in _runs(site, command, code=64)
 
 
-def a_pvc_with_other_modes_is_refused(site):
+def test_a_pvc_with_other_modes_is_refused(site):
     _recover(site)
     for spec in ({"volumeMode": "Block"}, {"accessModes": ["ReadWriteMany"]}):
         assert "cinderbank cancel" not in _refusal(site, **spec)
     site.sync()
 
 
-def no_pvc_gets_an_empty_volume_while_an_operator_that_restarts_extends_one(site):
+@pytest.mark.sweep
+def test_no_pvc_gets_an_empty_volume_while_an_operator_that_restarts_extends_one(site):
     _recover(site)
     name = re.search(r"restore/(\S+)", _refusal(site, gib=2))[1]
     site.kube.merge_patch(object_path("VolumeRestore", "team", name), {"spec": {"extendToGiB": 2}})
@@ -134,7 +135,8 @@ def no_pvc_gets_an_empty_volume_while_an_operator_that_restarts_extends_one(site
     assert _state(site, "data") == ("orders", "2Gi", "Delete")
 
 
-def an_extension_without_quota_keeps_the_volume_and_can_be_withdrawn(site):
+@pytest.mark.sweep
+def test_an_extension_without_quota_keeps_the_volume_and_can_be_withdrawn(site):
     _recover(site)
     site.cloud.quotas[""] = {"gigabytes": 50}
     command = _printed_command(site, gib=100)
@@ -144,7 +146,7 @@ def an_extension_without_quota_keeps_the_volume_and_can_be_withdrawn(site):
     site.sync()
 
 
-def a_repeated_extension_is_not_failed_by_the_old_quota(site):
+def test_a_repeated_extension_is_not_failed_by_the_old_quota(site):
     _recover(site)
     site.cloud.quotas[""] = {"gigabytes": 50}
     command = _printed_command(site, gib=100)
@@ -155,7 +157,7 @@ def a_repeated_extension_is_not_failed_by_the_old_quota(site):
     assert "The operator tries again at" in text and "has 100 GiB" in text
 
 
-def a_pvc_that_grows_starts_one_run(site):
+def test_a_pvc_that_grows_starts_one_run(site):
     def sizes():
         backups = (it["status"] for it in site.all("VolumeBackup") if it["metadata"]["namespace"] == "team")
         return [it["source"]["sizeGiB"] for it in backups if it["persistentVolumeClaim"]["name"] == "data"]
@@ -171,7 +173,7 @@ def a_pvc_that_grows_starts_one_run(site):
     assert _state(site, "data") == ("orders", "3Gi", "Delete")
 
 
-def the_plan_warns_of_a_quota_that_will_refuse_the_pvc(site):
+def test_the_plan_warns_of_a_quota_that_will_refuse_the_pvc(site):
     create = site.kube.create
 
     def admit(path, body):
@@ -184,7 +186,7 @@ def the_plan_warns_of_a_quota_that_will_refuse_the_pvc(site):
         assert "exceeded quota: storage" in _runs(site, f"restore --pvc config --to-pvc copy {options} --dry-run")
 
 
-def the_plan_warns_of_a_quota_that_has_room_for_only_some_pvcs(site):
+def test_the_plan_warns_of_a_quota_that_has_room_for_only_some_pvcs(site):
     for name in ("data", "config"):
         site.kube.remove(pvc_path("team", name))
     site.run(MINUTE)

@@ -1,15 +1,18 @@
-"""Scenes of the runbook's command while a service is down. They begin as those of cluster_restore.py."""
+"""Scenarios of the runbook's command while a service is down. They begin as those of cluster_restore.py."""
 
 import random
 from functools import partial
 
-from tests.life import cluster_restore
-from tests.life.clock import MINUTE
-from tests.life.cluster_restore import COMMAND, DATA
-from tests.life.forks import in_fork
-from tests.life.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import COMMAND, DATA
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
+import pytest
 
-prepare = cluster_restore.prepare
+pytestmark = pytest.mark.timeout(1800)
+
+prepare = test_recovery_of_all_namespaces.prepare
 RUNBOOK = ("--same-run", "--yes", "--wait")
 
 
@@ -29,7 +32,8 @@ def _when(site, holds, act):
     return requests
 
 
-def a_long_outage_ends_with_75_and_the_repeat_continues(site):
+@pytest.mark.nightly
+def test_a_long_outage_ends_with_75_and_the_repeat_continues(site):
     def check(moment, service):
         site.fail_over()
         _when(site, moment, lambda: service(site, 25 * MINUTE))
@@ -48,7 +52,7 @@ def a_long_outage_ends_with_75_and_the_repeat_continues(site):
         in_fork(partial(check, *case))
 
 
-def an_outage_at_the_first_request_is_waited_out(site):
+def test_an_outage_at_the_first_request_is_waited_out(site):
     site.fail_over()
     api_server_is_down(site, 30)
     site.restore(*RUNBOOK, "--cluster-bank=cluster", says=["for the end of an outage", "The sync may begin"])
@@ -81,15 +85,18 @@ def _down_at_random_requests(site, seeds, words, before=lambda: None):
         in_fork(partial(check, seed))
 
 
-def each_service_is_down_at_a_random_request(site):
+@pytest.mark.sweep
+def test_each_service_is_down_at_a_random_request(site):
     _down_at_random_requests(site, range(4), COMMAND)
 
 
-def many_outages_at_random_requests(site):
+@pytest.mark.nightly
+def test_many_outages_at_random_requests(site):
     _down_at_random_requests(site, range(4, 52), COMMAND)
 
 
-def many_outages_in_the_recovery_of_one_namespace(site):
+@pytest.mark.nightly
+def test_many_outages_in_the_recovery_of_one_namespace(site):
     def create_namespace():
         site.add_namespace("team")
         site.run(2 * MINUTE)

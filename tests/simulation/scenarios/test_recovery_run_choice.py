@@ -10,13 +10,13 @@ from functools import partial
 from cinderbank import lineage
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.claim_commands import Shop
-from tests.life.clock import HOUR, MINUTE
-from tests.life.control_plane import PODS, STATEFUL_SETS
-from tests.life.forks import in_fork
-from tests.life.messages import mentions
-from tests.life.other_site import OtherSite
-from tests.life.recovery_site import RecoverySite
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.control_plane import PODS, STATEFUL_SETS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.one_team.other_site import OtherSite
+from tests.simulation.support.recovery_site import RecoverySite
 
 RUNBOOK = "restore --all-pvcs --site=site-a --same-run --yes --wait"
 
@@ -73,7 +73,7 @@ def _rehearse(shop):
     return site
 
 
-def a_site_is_lost_during_a_run(shop):
+def test_a_site_is_lost_during_a_run(shop):
     site = RecoverySite(shop.team, "Ceph")
     _run(site, "standby --all-pvcs --wait")
     _back_up(shop, "third", "wal")
@@ -83,7 +83,7 @@ def a_site_is_lost_during_a_run(shop):
     assert site.start_application() == ["data-db-0 second", "wal second"]
 
 
-def every_way_to_name_a_group_gives_one_run(shop):
+def test_every_way_to_name_a_group_gives_one_run(shop):
     _back_up(shop, "third", "wal")
     _back_up(shop, "third", "web-data", policy="web")
     by_id = " ".join(each.volume.id for each in shop.disks)
@@ -96,7 +96,7 @@ def every_way_to_name_a_group_gives_one_run(shop):
     assert data == {"web-root": "third"} and mentions(warnings, "web-data", "consistency group")
 
 
-def an_automatic_set_goes_back_only_on_request_and_not_far(shop):
+def test_an_automatic_set_goes_back_only_on_request_and_not_far(shop):
     _configure(shop, "nightly", retention=dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1})
     _back_up(shop, "third", policy="nightly")
     _back_up(shop, "fourth", "mail", runs=2, policy="nightly")
@@ -112,7 +112,7 @@ def an_automatic_set_goes_back_only_on_request_and_not_far(shop):
     assert data == {"files": "fifth", "mail": "third"} and "different runs" in warnings
 
 
-def the_user_chooses_if_the_complete_run_is_old(shop):
+def test_the_user_chooses_if_the_complete_run_is_old(shop):
     _back_up(shop, "third", "wal", runs=3)
     site = RecoverySite(shop.team, "Ceph")
     said = _run(site, RUNBOOK, 1)
@@ -130,7 +130,7 @@ def the_user_chooses_if_the_complete_run_is_old(shop):
     assert _data(site) == ["second", "second"]
 
 
-def a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
+def test_a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
     _configure(shop, "db", template={"spec": {"hooks": None}})
     shop.site.clock.advance(48 * 60 * MINUTE)
     _back_up(shop, "third", "wal", runs=2)
@@ -139,7 +139,7 @@ def a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
     assert _plan(shop, "-l app=db", command="rollback")[0] == {"data-db-0": "second", "wal": "second"}
 
 
-def a_standby_advances_the_pvcs_of_a_pod_together(shop):
+def test_a_standby_advances_the_pvcs_of_a_pod_together(shop):
     _configure(shop, "db", template={"spec": {"hooks": None}})
     volumes = [{"persistentVolumeClaim": {"claimName": each.name}} for each in shop.disks]
     shop.kube.create(PODS, {"metadata": {"name": "both"}, "spec": {"volumes": volumes}})
@@ -152,13 +152,13 @@ def a_standby_advances_the_pvcs_of_a_pod_together(shop):
     assert site.start_application() == ["data-db-0 third", "wal third"]
 
 
-def a_manual_set_records_its_size(shop):
+def test_a_manual_set_records_its_size(shop):
     _back_up(shop, "third", "mail", runs=0, policy="nightly")
     shop.runs("backup files mail --set set.name=upgrade --set set.size=2 --wait", 1)
     assert "third" not in _plan(shop, "files mail")[0].values()
 
 
-def sets_with_one_name_are_different_runs(shop):
+def test_sets_with_one_name_are_different_runs(shop):
     for text, failing in (("third", None), ("fourth", "mail")):
         _back_up(shop, text, failing, runs=0, policy="nightly")
         shop.runs("backup files mail --set set.name=upgrade --set set.size=2 --wait", int(bool(failing)))
@@ -166,13 +166,13 @@ def sets_with_one_name_are_different_runs(shop):
     assert _plan(shop, "files mail")[0] == {"files": "third", "mail": "third"}
 
 
-def one_backup_command_is_a_run_of_a_group(shop):
+def test_one_backup_command_is_a_run_of_a_group(shop):
     _back_up(shop, "third", runs=0, policy="web")
     shop.runs("backup web-root web-data --wait")
     assert _plan(shop, "web-root web-data")[0] == {"web-root": "third", "web-data": "third"}
 
 
-def the_pvcs_of_a_rehearsal_are_not_approved(shop):
+def test_the_pvcs_of_a_rehearsal_are_not_approved(shop):
     site = _rehearse(shop)
 
     def fail_over(forgotten):
@@ -196,7 +196,7 @@ def the_pvcs_of_a_rehearsal_are_not_approved(shop):
         in_fork(partial(fail_over, forgotten))
 
 
-def a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
+def test_a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
     site = _rehearse(shop)
     _back_up(shop, "third", "wal", runs=3)
     said = _run(site, RUNBOOK, 1)
@@ -205,7 +205,7 @@ def a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
     assert _data(site) == ["third", "second"]
 
 
-def the_reserved_volumes_of_a_rehearsal_are_not_approved(shop):
+def test_the_reserved_volumes_of_a_rehearsal_are_not_approved(shop):
     site = RecoverySite(shop.team, "Ceph")
     _run(site, RUNBOOK)
     _back_up(shop, "third")
@@ -216,7 +216,7 @@ def the_reserved_volumes_of_a_rehearsal_are_not_approved(shop):
     assert _data(site) == ["third", "third"]
 
 
-def a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
+def test_a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
     site, as_is = RecoverySite(shop.team, "Ceph"), f"{RUNBOOK} --standby=as-is"
     _run(site, "standby --all-pvcs --wait")
     _run(site, as_is)
@@ -228,7 +228,7 @@ def a_standby_that_a_rehearsal_used_up_is_not_approved(shop):
     assert mentions(_run(site, as_is, 1), "catalog", "snapshot")
 
 
-def a_group_is_not_split_between_the_bank_and_the_standby(shop):
+def test_a_group_is_not_split_between_the_bank_and_the_standby(shop):
     site = RecoverySite(shop.team, "Ceph")
     _run(site, "standby --all-pvcs --set interval=24h --wait")
     _back_up(shop, "third", "wal")
@@ -241,7 +241,7 @@ def a_group_is_not_split_between_the_bank_and_the_standby(shop):
     assert _data(site) == ["third", "second"]
 
 
-def as_of_keeps_pvcs_whose_backups_have_expired(shop):
+def test_as_of_keeps_pvcs_whose_backups_have_expired(shop):
     site = _rehearse(shop)
     for each in (*shop.disks[0].backups, shop.disks[1].backups[-1]):
         shop.team.bank().delete("site-a", each.id)
@@ -249,7 +249,7 @@ def as_of_keeps_pvcs_whose_backups_have_expired(shop):
     assert "may begin" in _keep(site)
 
 
-def mixed_volumes_are_approved_only_with_the_option(shop):
+def test_mixed_volumes_are_approved_only_with_the_option(shop):
     _back_up(shop, "third", "wal")
     site = RecoverySite(shop.team, "Ceph")
     _run(site, f"{RUNBOOK} --mixed-runs")
@@ -258,7 +258,7 @@ def mixed_volumes_are_approved_only_with_the_option(shop):
         _back_up(shop, "fourth")
 
 
-def the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
+def test_the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
     site = RecoverySite(shop.team, "Ceph")
     assert mentions(_run(site, "restore --pvc wal --reserve --yes --wait"), "only", "PVCs", "named")
     _back_up(shop, "third")
@@ -267,7 +267,7 @@ def the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
     assert _data(site) == ["second", "second"]
 
 
-def the_first_site_is_lost_again_right_after_a_failback(shop):
+def test_the_first_site_is_lost_again_right_after_a_failback(shop):
     other = OtherSite(shop.team, random.Random(3))
     other.take_over()
     other.add_bank("main", site="site-b")
@@ -286,7 +286,7 @@ def the_first_site_is_lost_again_right_after_a_failback(shop):
     assert "may begin" in _keep(other) and _data(other) == ["at-b", "at-b"]
 
 
-def pvcs_that_only_the_standby_has_are_not_missed(shop):
+def test_pvcs_that_only_the_standby_has_are_not_missed(shop):
     site = RecoverySite(shop.team, "Ceph")
     _run(site, "standby --all-pvcs --set interval=24h --wait")
     _back_up(shop, "third")
@@ -298,14 +298,14 @@ def pvcs_that_only_the_standby_has_are_not_missed(shop):
     assert site.start_application() == ["data-db-0 second", "wal second"]
 
 
-def a_volume_without_any_backup_is_pointed_out(shop):
+def test_a_volume_without_any_backup_is_pointed_out(shop):
     for each in shop.team.disks["mail"].backups:
         shop.team.bank().delete("site-a", each.id)
     said = _run(RecoverySite(shop.team, "Ceph"), "restore --all-volumes --dry-run")
     assert re.search(r"Attention: +the run of files \(.*at least one volume", said)
 
 
-def pvcs_that_came_too_early_are_rolled_back_together(shop):
+def test_pvcs_that_came_too_early_are_rolled_back_together(shop):
     _back_up(shop, "third", "wal")
     site = RecoverySite(shop.team, "Ceph")
     site.mount_volumes()
@@ -313,7 +313,7 @@ def pvcs_that_came_too_early_are_rolled_back_together(shop):
     assert _data(site) == ["second", "second"]
 
 
-def backups_of_the_restored_pvcs_do_not_make_them_outdated(shop):
+def test_backups_of_the_restored_pvcs_do_not_make_them_outdated(shop):
     shop.lose_the_cluster()
     shop.runs(RUNBOOK)
     shop.sync()
@@ -339,7 +339,7 @@ def _create_from_policy(shop, disk):
     shop.kube.create(pvc_path("team"), shop.team._claim(disk, source))
 
 
-def data_sources_of_a_group_get_one_run(shop):
+def test_data_sources_of_a_group_get_one_run(shop):
     def populate(failing, run):
         _back_up(shop, "third", failing)
         _populate(shop)
@@ -351,13 +351,13 @@ def data_sources_of_a_group_get_one_run(shop):
     assert populate("wal", "second") == ["data-db-0"]
 
 
-def data_sources_ignore_the_manual_backup_of_one_member(shop):
+def test_data_sources_ignore_the_manual_backup_of_one_member(shop):
     shop.runs("backup --pvc wal --wait")
     _populate(shop)
     shop.has("second")
 
 
-def data_sources_without_a_recent_run_stay_pending_until_the_printed_command(shop):
+def test_data_sources_without_a_recent_run_stay_pending_until_the_printed_command(shop):
     _back_up(shop, "third", "wal", runs=3)
     _populate(shop)
     events = _warnings(shop, "NoCommonRun")
@@ -368,7 +368,7 @@ def data_sources_without_a_recent_run_stay_pending_until_the_printed_command(sho
     shop.has("third", "second")
 
 
-def a_data_source_beside_live_pvcs_gets_its_newest_backup(shop):
+def test_a_data_source_beside_live_pvcs_gets_its_newest_backup(shop):
     _back_up(shop, "third", "data-db-0")
     shop.write("live")
     wal = shop.disks[1]
@@ -383,7 +383,7 @@ def a_data_source_beside_live_pvcs_gets_its_newest_backup(shop):
     assert sorted(_warnings(shop, "BackupsOfDifferentRuns")) == ["wal"]
 
 
-def a_later_data_source_joins_the_run_of_the_others(shop):
+def test_a_later_data_source_joins_the_run_of_the_others(shop):
     """The first PVC has got an earlier run than the bank would give now."""
     first_at = shop.disks[0].backups[0].at
     shop.lose_the_cluster()

@@ -1,4 +1,4 @@
-"""Scenes of a recovery that starts early and reads little, and still reports only what is true."""
+"""Scenarios of a recovery that starts early and reads little, and still reports only what is true."""
 
 import json
 from collections import Counter
@@ -10,13 +10,14 @@ from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
 from cinderbank.mappings import deep_merge
 from cinderbank.size_format import format_binary_size
-from tests.life import cluster_restore
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_restore import DATA, RESTORE
-from tests.life.shared_cluster import SECRETS, SPEC
-from tests.life.two_sites import CinderApi
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RESTORE
+from tests.simulation.support.shared_cluster import SECRETS, SPEC
+from tests.simulation.support.two_sites import CinderApi
+import pytest
 
-prepare = cluster_restore.prepare
+prepare = test_recovery_of_all_namespaces.prepare
 
 
 def _refuse_bank(site, namespace, until):
@@ -49,7 +50,7 @@ def _volume_path(site, pvc):
     return persistent_volume_path(name)
 
 
-def the_first_namespace_does_not_wait_for_the_others(site):
+def test_the_first_namespace_does_not_wait_for_the_others(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(is_reserved, site.all(RESTORE))))
     data = format_binary_size(site.plan()["estimate"]["bytes"])
@@ -58,7 +59,8 @@ def the_first_namespace_does_not_wait_for_the_others(site):
     site.sync()
 
 
-def an_outdated_namespace_leaves_the_quota_to_one_that_is_checked_later(site):
+@pytest.mark.sweep
+def test_an_outdated_namespace_leaves_the_quota_to_one_that_is_checked_later(site):
     for path in [it for it in site.kube.objects if "/namespaces/shop" in it]:
         site.kube.drop(path)
     site.run(DAY, may_doze=True)
@@ -71,14 +73,16 @@ def an_outdated_namespace_leaves_the_quota_to_one_that_is_checked_later(site):
     site.sync({key: it for key, it in DATA.items() if key[0] == "team"})
 
 
-def an_early_start_is_no_lack_of_quota(site):
+@pytest.mark.sweep
+def test_an_early_start_is_no_lack_of_quota(site):
     site.fail_over()
     site.cloud.quotas[""] = {"volumes": 3, "snapshots": 100, "gigabytes": 1000}
     _refuse_bank(site, "shop", until=lambda: any(map(is_reserved, site.all(RESTORE))))
     assert "quota has" not in site.restore("--yes", "--wait").text
 
 
-def many_namespaces_are_created_in_batches(site):
+@pytest.mark.nightly
+def test_many_namespaces_are_created_in_batches(site):
     more = {(f"web-{number}", "data"): f"pages {number}" for number in range(8)}
     for key, content in more.items():
         site.add_pvc(*key, content)
@@ -93,7 +97,8 @@ def many_namespaces_are_created_in_batches(site):
     site.sync(DATA | more)
 
 
-def a_repeat_with_many_pvcs_says_each_thing_once(site):
+@pytest.mark.sweep
+def test_a_repeat_with_many_pvcs_says_each_thing_once(site):
     more = {("shop", f"web-{number}"): f"pages {number}" for number in range(9)}
     for key, content in more.items():
         site.add_pvc(*key, content)
@@ -113,7 +118,7 @@ def a_repeat_with_many_pvcs_says_each_thing_once(site):
     assert "is skipped" not in site.restore("--yes", "--wait", says=["these PVCs are skipped", "and 2 more"]).text
 
 
-def requests_are_shared_and_end_with_the_reservation(site):
+def test_requests_are_shared_and_end_with_the_reservation(site):
     site.fail_over()
     reads = Counter()
     site.faults.read = lambda verb: reads.update([verb])
@@ -139,7 +144,7 @@ def _phases(site):
     return {each["status"]["phase"] for each in site.all(RESTORE)}
 
 
-def reserved_restores_and_their_banks_rest(site):
+def test_reserved_restores_and_their_banks_rest(site):
     _reserve_all(site)
     paths = []
     get = site.kube.get
@@ -153,7 +158,8 @@ def reserved_restores_and_their_banks_rest(site):
     assert all(each["status"]["maintenance"]["complete"] for each in site.all("BackupBank"))
 
 
-def a_resting_restore_notices_its_cancel_and_its_deletion(site):
+@pytest.mark.sweep
+def test_a_resting_restore_notices_its_cancel_and_its_deletion(site):
     _reserve_all(site)
     canceled, deleted, *_ = (each["metadata"] for each in site.all(RESTORE))
     count = len(site.cloud.volumes)
@@ -165,7 +171,7 @@ def a_resting_restore_notices_its_cancel_and_its_deletion(site):
     assert len(site.cloud.volumes) == count - 2
 
 
-def reserved_restores_poll_again_when_the_watch_breaks(site):
+def test_reserved_restores_poll_again_when_the_watch_breaks(site):
     _reserve_all(site)
     connection = site.watches.connections["persistentvolumeclaims"]
     site.may_watch_claims = False
@@ -176,7 +182,8 @@ def reserved_restores_poll_again_when_the_watch_breaks(site):
     assert _phases(site) == {"Completed"}
 
 
-def a_reserved_restore_completes_although_the_watch_is_silent(site):
+@pytest.mark.sweep
+def test_a_reserved_restore_completes_although_the_watch_is_silent(site):
     _reserve_all(site)
     site.watches.connections["persistentvolumeclaims"].interrupt(HOUR, expires=False)
     site.sync()
@@ -185,7 +192,8 @@ def a_reserved_restore_completes_although_the_watch_is_silent(site):
     assert _phases(site) == {"Completed"}
 
 
-def a_recovered_namespace_gets_its_bank_although_lists_are_slow(site):
+@pytest.mark.sweep
+def test_a_recovered_namespace_gets_its_bank_although_lists_are_slow(site):
     site.fail_over()
     site.run(5)
     site.operator._cluster_banks._wake_seconds = MINUTE
@@ -194,7 +202,7 @@ def a_recovered_namespace_gets_its_bank_although_lists_are_slow(site):
     assert "shop" in {each["metadata"]["namespace"] for each in site.all("BackupBank")}
 
 
-def the_sync_waits_for_a_deleted_persistent_volume(site):
+def test_the_sync_waits_for_a_deleted_persistent_volume(site):
     site.fail_over()
     site.restore("--yes", "--wait")
     site.run(5)
@@ -205,7 +213,8 @@ def the_sync_waits_for_a_deleted_persistent_volume(site):
     site.sync()
 
 
-def a_taken_or_unreadable_persistent_volume_is_reported(site):
+@pytest.mark.sweep
+def test_a_taken_or_unreadable_persistent_volume_is_reported(site):
     site.fail_over()
     site.restore("--yes", "--wait")
     site.run(5)
@@ -225,7 +234,8 @@ def a_taken_or_unreadable_persistent_volume_is_reported(site):
     site.restore(code=1, says=["deleted or taken: team/logs"])
 
 
-def a_volume_that_is_given_to_another_pvc_stays_and_the_repeat_restores_it_again(site):
+@pytest.mark.sweep
+def test_a_volume_that_is_given_to_another_pvc_stays_and_the_repeat_restores_it_again(site):
     _reserve_all(site)
     path = _volume_path(site, "logs")
     site.kube.merge_patch(path, {"spec": {"claimRef": {"name": "other"}}})
@@ -239,13 +249,15 @@ def a_volume_that_is_given_to_another_pvc_stays_and_the_repeat_restores_it_again
     assert site.volume("team", "other").content == "newer than any backup"
 
 
-def a_plan_says_if_every_namespace_is_excluded(site):
+@pytest.mark.sweep
+def test_a_plan_says_if_every_namespace_is_excluded(site):
     site.fail_over()
-    done = site.command(*cluster_restore.COMMAND, "--dry-run", "--exclude-namespace=shop", "--exclude-namespace=team")
+    done = site.command(*test_recovery_of_all_namespaces.COMMAND, "--dry-run", "--exclude-namespace=shop", "--exclude-namespace=team")
     assert done.code == 64 and "leaves out every namespace" in done.text, done.text
 
 
-def a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
+@pytest.mark.sweep
+def test_a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(is_reserved, site.all(RESTORE))))
 
@@ -272,7 +284,8 @@ def _failures(site):
     return [each["status"].get("failures") for each in site.all(RESTORE)]
 
 
-def a_repeat_notices_the_raised_quota(site):
+@pytest.mark.sweep
+def test_a_repeat_notices_the_raised_quota(site):
     _stall_on_quota(site)
     site.cloud.quotas.clear()
     began = site.clock.seconds
@@ -281,7 +294,7 @@ def a_repeat_notices_the_raised_quota(site):
     site.sync()
 
 
-def repeats_end_soon_and_cost_no_try_until_the_quota_is_raised(site):
+def test_repeats_end_soon_and_cost_no_try_until_the_quota_is_raised(site):
     _stall_on_quota(site)
     began, failures = site.clock.seconds, _failures(site)
     site.restore("--yes", "--wait", code=1, says=["QuotaTooSmall", "retries the stalled restores by itself, by"])
@@ -291,7 +304,8 @@ def repeats_end_soon_and_cost_no_try_until_the_quota_is_raised(site):
     site.sync()
 
 
-def a_repeat_notices_that_the_pods_have_started(site):
+@pytest.mark.sweep
+def test_a_repeat_notices_that_the_pods_have_started(site):
     site.fail_over()
     site.jobs["transfer"].pod_problem = "no node"
     site.jobs["transfer"].seconds_of = lambda request: 30 * MINUTE
@@ -301,7 +315,8 @@ def a_repeat_notices_that_the_pods_have_started(site):
     site.sync()
 
 
-def a_user_who_may_not_patch_learns_when_the_operator_retries(site):
+@pytest.mark.sweep
+def test_a_user_who_may_not_patch_learns_when_the_operator_retries(site):
     _stall_on_quota(site)
     site.cloud.quotas.clear()
     answer = site.kube.answer
@@ -320,14 +335,16 @@ def a_user_who_may_not_patch_learns_when_the_operator_retries(site):
     site.restore("--yes", "--wait", says=["The sync may begin"])
 
 
-def a_refused_pvc_counts_in_the_total(site):
+@pytest.mark.sweep
+def test_a_refused_pvc_counts_in_the_total(site):
     site.fail_over()
     site.add_pvc("team", "data", "empty")
     says = ["Not possible: team/data", "2 of 3 PVCs, 1 with problems"]
     assert "of 2 PVCs" not in site.restore("--yes", "--wait", code=1, says=says).text
 
 
-def a_restore_that_fails_before_the_others_start_fails_the_command_without_wait(site):
+@pytest.mark.sweep
+def test_a_restore_that_fails_before_the_others_start_fails_the_command_without_wait(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(has_failed, site.all(RESTORE))))
 
@@ -354,20 +371,23 @@ def _fail_lists_of_banks(site, count):
     _before_each_request(site, fail_slowly)
 
 
-def a_failed_list_refuses_no_ready_bank(site):
+@pytest.mark.sweep
+def test_a_failed_list_refuses_no_ready_bank(site):
     site.fail_over()
     _fail_lists_of_banks(site, 1)
     site.restore("--yes", "--timeout=1m", code=75)
     assert site.restored() == [*DATA]
 
 
-def a_lasting_outage_ends_the_wait_for_the_banks(site):
+@pytest.mark.sweep
+def test_a_lasting_outage_ends_the_wait_for_the_banks(site):
     site.fail_over()
     _fail_lists_of_banks(site, 1000)
     assert "BankNotReady" not in site.restore("--yes", "--timeout=1m", code=75, says=["etcd is down"]).text
 
 
-def a_pvc_that_was_not_confirmed_is_not_restored(site):
+@pytest.mark.sweep
+def test_a_pvc_that_was_not_confirmed_is_not_restored(site):
     store = site.stores["backups"]
     before = set(store.objects)
     site.add_pvc("team", "late", "news")
@@ -388,7 +408,8 @@ def a_pvc_that_was_not_confirmed_is_not_restored(site):
     site.sync(DATA | {("team", "late"): "news"})
 
 
-def an_interrupt_says_that_the_command_must_be_repeated(site):
+@pytest.mark.sweep
+def test_an_interrupt_says_that_the_command_must_be_repeated(site):
     site.fail_over()
     interrupts = [KeyboardInterrupt()]
     _refuse_bank(site, "team", until=lambda: not interrupts)
@@ -405,7 +426,8 @@ def an_interrupt_says_that_the_command_must_be_repeated(site):
     site.sync()
 
 
-def an_estimate_names_the_unfinished_restores_that_it_omits(site):
+@pytest.mark.sweep
+def test_an_estimate_names_the_unfinished_restores_that_it_omits(site):
     site.fail_over()
     site.jobs["transfer"].seconds_of = lambda request: 5 * MINUTE
     assert "unfinished" not in site.restore("--yes", "--exclude-namespace=shop", says=["Duration:"]).text
@@ -414,7 +436,8 @@ def an_estimate_names_the_unfinished_restores_that_it_omits(site):
     assert "unfinished" not in site.restore("--dry-run", says=["Duration:"]).text
 
 
-def a_wrong_type_creates_no_namespace_even_with_yes(site):
+@pytest.mark.sweep
+def test_a_wrong_type_creates_no_namespace_even_with_yes(site):
     site.fail_over()
     cinder = CinderApi(site.cloud, "https://cloud.invalid")
     requests.adapters.HTTPAdapter.send = lambda adapter, request, **_: cinder.respond(adapter, request)
@@ -428,7 +451,8 @@ def a_wrong_type_creates_no_namespace_even_with_yes(site):
     assert not [each for each in site.s3_requests if "chunks" in str(each.query)]
 
 
-def all_namespaces_with_their_own_banks_get_the_estimate_and_the_line(site):
+@pytest.mark.sweep
+def test_all_namespaces_with_their_own_banks_get_the_estimate_and_the_line(site):
     site.new_cluster()
     site.cloud.volumes.clear()
     for namespace in ("shop", "team"):

@@ -1,18 +1,18 @@
-"""Scenes in which a PVC was deleted, created again with a new volume, and backed up."""
+"""Scenarios in which a PVC was deleted, created again with a new volume, and backed up."""
 
 import re
 
 from cinderbank.kube.paths import pvc_path
-from tests.life import cluster_restore
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_restore import DATA
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA
 
 RUNBOOK = ("--cluster-bank=cluster", "--site=site-a", "--same-run", "--yes", "--wait")
 REBUILT = {key: f"{content} of the rebuilt cluster" for key, content in DATA.items()}
 
 
 def prepare(clock, folder):
-    site = cluster_restore.prepare(clock, folder)
+    site = test_recovery_of_all_namespaces.prepare(clock, folder)
     site.run(HOUR, may_doze=True)
     site.kube.remove(pvc_path("team", "data"))
     site.run(MINUTE)
@@ -22,7 +22,7 @@ def prepare(clock, folder):
     return site
 
 
-def the_runbook_restores_the_last_volume_and_a_rollback_the_earlier_one(site):
+def test_the_runbook_restores_the_last_volume_and_a_rollback_the_earlier_one(site):
     site.fail_over()
     done = site.restore(*RUNBOOK, says=["Attention:", "PVC team/data was created again"])
     site.sync(DATA | {("team", "data"): "orders of the new volume"})
@@ -33,7 +33,7 @@ def the_runbook_restores_the_last_volume_and_a_rollback_the_earlier_one(site):
     assert site.volume("team", "data").content == "orders"
 
 
-def in_its_own_namespace_the_user_chooses(site):
+def test_in_its_own_namespace_the_user_chooses(site):
     site.kube.remove(pvc_path("team", "data"))
     site.run(6 * MINUTE)
     done = site.command("restore", "--all-pvcs", "-n", "team", "--site=site-a", "--same-run", "--yes", "--wait")
@@ -50,14 +50,14 @@ def _rebuild_with_empty_volumes(site):
     assert site.summary["pvcs"]["protected"] == 3, site.summary
 
 
-def the_runbook_restores_a_cluster_that_was_rebuilt_under_its_site_name(site):
+def test_the_runbook_restores_a_cluster_that_was_rebuilt_under_its_site_name(site):
     _rebuild_with_empty_volumes(site)
     site.fail_over()
     site.restore(*RUNBOOK, says=["Attention:", "PVC shop/data was created again"])
     site.sync(REBUILT)
 
 
-def under_the_same_site_name_the_user_chooses(site):
+def test_under_the_same_site_name_the_user_chooses(site):
     _rebuild_with_empty_volumes(site)
     site.fail_over(bank={"site": "site-a"})
     site.restore(*RUNBOOK, code=1, says=["SelectorAmbiguous"])

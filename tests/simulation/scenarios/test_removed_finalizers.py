@@ -1,11 +1,12 @@
-"""Scenes in which a team removes the operator's finalizer from a run, and deletes the run before it has cleaned up."""
+"""Scenarios in which a team removes the operator's finalizer from a run, and deletes the run before it has cleaned up."""
 
 from copy import deepcopy
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
-from tests.life.clock import HOUR, MINUTE
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}}
@@ -86,7 +87,7 @@ def _refuse(site, verb, part_of_path, error):
     return lambda: setattr(site.kube, verb, request)
 
 
-def a_backup_is_cleaned_up_within_minutes(site):
+def test_a_backup_is_cleaned_up_within_minutes(site):
     assert not _config_maps(site, ENTRY), "a backup that has ended keeps no entry"
     _begin_long_backup(site)
     _vanish(site, BACKUP)
@@ -97,7 +98,7 @@ def a_backup_is_cleaned_up_within_minutes(site):
     assert record["data"]["object"] == "VolumeBackup team/run"
 
 
-def a_backup_is_cleaned_up_though_no_operator_saw_it_go(site):
+def test_a_backup_is_cleaned_up_though_no_operator_saw_it_go(site):
     _begin_long_backup(site)
     _vanish(site, BACKUP)
     site.create(BACKUP, "team", "run", OF_THE_PVC | {"cancel": True})  # its name proves nothing
@@ -108,7 +109,8 @@ def a_backup_is_cleaned_up_though_no_operator_saw_it_go(site):
     assert not site.jobs["transfer"].running
 
 
-def another_finalizer_does_not_hide_a_backup(site):
+@pytest.mark.sweep
+def test_another_finalizer_does_not_hide_a_backup(site):
     _begin_long_backup(site)
     _vanish(site, BACKUP, finalizers=["example.org/for-ever"])
     site.run(3 * MINUTE)
@@ -117,7 +119,8 @@ def another_finalizer_does_not_hide_a_backup(site):
     assert not site.jobs["transfer"].running
 
 
-def a_drill_is_cleaned_up(site):
+@pytest.mark.sweep
+def test_a_drill_is_cleaned_up(site):
     site.create(RESTORE, "team", "run", FROM_THE_BACKUP | {"drill": True})
     _run_until(site, lambda: any("drill" in each.name for each in site.cloud.images.values()))
     _vanish(site, RESTORE)
@@ -126,7 +129,7 @@ def a_drill_is_cleaned_up(site):
     assert not _temporaries(site)
 
 
-def an_unfinished_restore_is_cleaned_up(site):
+def test_an_unfinished_restore_is_cleaned_up(site):
     _restore_until_it_has_a_volume(site, TO_A_PVC)
     _vanish(site, RESTORE)
     site.restart()
@@ -134,7 +137,7 @@ def an_unfinished_restore_is_cleaned_up(site):
     assert not _temporaries(site)
 
 
-def a_volume_that_had_a_persistent_volume_stays(site):
+def test_a_volume_that_had_a_persistent_volume_stays(site):
     volume_id = _restore_until_it_has_a_volume(site, TO_A_PVC)
     volume = persistent_volume_path(f"restored-{site.get(RESTORE, 'team', 'run')['metadata']['uid']}")
     _refuse(site, "create", pvc_path("team"), Unavailable("a webhook is down"))
@@ -146,7 +149,8 @@ def a_volume_that_had_a_persistent_volume_stays(site):
     assert _temporaries(site) == {volume_id}
 
 
-def a_failed_list_and_a_persistent_volume_both_keep_a_volume(site):
+@pytest.mark.sweep
+def test_a_failed_list_and_a_persistent_volume_both_keep_a_volume(site):
     volume_id = _restore_until_it_has_a_volume(site, TO_A_PVC)
     _vanish(site, RESTORE)
     spec = {"csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id}, "capacity": {"storage": "1Gi"}}
@@ -161,7 +165,7 @@ def a_failed_list_and_a_persistent_volume_both_keep_a_volume(site):
     assert _config_maps(site, RECORD), "the administrator learns of it"
 
 
-def a_backup_that_is_at_work_keeps_its_resources(site):
+def test_a_backup_that_is_at_work_keeps_its_resources(site):
     _begin_long_backup(site)
     held = _temporaries(site)
     site.restart()
@@ -170,7 +174,7 @@ def a_backup_that_is_at_work_keeps_its_resources(site):
     assert not _config_maps(site, RECORD)
 
 
-def a_copy_of_the_cluster_deletes_nothing(site):
+def test_a_copy_of_the_cluster_deletes_nothing(site):
     """The copy has the entry, the site name and the project of the original, whose backup goes on."""
     _begin_long_backup(site)
     held, entries = _temporaries(site), deepcopy(_config_maps(site, ENTRY))
@@ -186,7 +190,8 @@ def a_copy_of_the_cluster_deletes_nothing(site):
     assert not _config_maps(site, ENTRY)
 
 
-def a_run_that_cleans_up_itself_is_not_reported(site):
+@pytest.mark.sweep
+def test_a_run_that_cleans_up_itself_is_not_reported(site):
     _begin_long_backup(site)
     site.kube.remove(object_path(BACKUP, "team", "run"))
     site.run(2 * MINUTE)
@@ -194,7 +199,8 @@ def a_run_that_cleans_up_itself_is_not_reported(site):
     assert not _config_maps(site, ENTRY) | _config_maps(site, RECORD)
 
 
-def a_run_that_an_earlier_release_began_gets_an_entry(site):
+@pytest.mark.sweep
+def test_a_run_that_an_earlier_release_began_gets_an_entry(site):
     _begin_long_backup(site)
     [entry] = _config_maps(site, ENTRY)
     site.kube.drop(entry)
@@ -205,7 +211,8 @@ def a_run_that_an_earlier_release_began_gets_an_entry(site):
     assert not _temporaries(site)
 
 
-def a_run_that_cannot_be_entered_yet_creates_nothing(site):
+@pytest.mark.sweep
+def test_a_run_that_cannot_be_entered_yet_creates_nothing(site):
     end_refusal = _refuse(site, "create", "/configmaps", Unavailable("etcd is slow"))
     site.create(BACKUP, "team", "run", OF_THE_PVC)
     site.run(30)
@@ -214,13 +221,15 @@ def a_run_that_cannot_be_entered_yet_creates_nothing(site):
     _run_until(site, lambda: _phase(site, BACKUP) == "Completed")
 
 
-def a_refused_entry_prevents_no_backup(site):
+@pytest.mark.sweep
+def test_a_refused_entry_prevents_no_backup(site):
     _refuse(site, "create", "/configmaps", Forbidden("exceeded quota: count/configmaps"))
     site.create(BACKUP, "team", "run", OF_THE_PVC)
     _run_until(site, lambda: _phase(site, BACKUP) == "Completed")
 
 
-def the_record_goes_when_no_late_request_can_create_anything(site):
+@pytest.mark.sweep
+def test_the_record_goes_when_no_late_request_can_create_anything(site):
     _begin_long_backup(site)
     _vanish(site, BACKUP)
     site.run(MINUTE)

@@ -1,14 +1,15 @@
-"""Scenes of a restore to a time before a StatefulSet was scaled up. The advice of each command must work."""
+"""Scenarios of a restore to a time before a StatefulSet was scaled up. The advice of each command must work."""
 
 import re
 import shlex
 
 from cinderbank.kube.paths import pvc_path
 from cinderbank.mappings import deep_merge
-from tests.life.claim_commands import Shop
-from tests.life.clock import MINUTE
-from tests.life.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS
-from tests.life.other_site import run_policy
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS
+from tests.simulation.support.one_team.other_site import run_policy
+import pytest
 
 
 def prepare(clock, folder):
@@ -31,40 +32,46 @@ def _follow_the_advice(shop, command):
     assert done.code == 0, done.text
 
 
-def a_stateful_set_is_rolled_back_without_its_new_replica(shop):
+def test_a_stateful_set_is_rolled_back_without_its_new_replica(shop):
     _follow_the_advice(shop, "rollback --statefulset db")
     shop.has("second", "live")
 
 
-def a_stateful_set_is_rolled_back_after_scaling_down(shop):
+@pytest.mark.sweep
+def test_a_stateful_set_is_rolled_back_after_scaling_down(shop):
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 1}})
     shop.runs(f"rollback --statefulset db --as-of {shop.before} --yes")
     shop.has("second", "live")
 
 
-def labeled_pvcs_are_rolled_back(shop):
+@pytest.mark.sweep
+def test_labeled_pvcs_are_rolled_back(shop):
     _follow_the_advice(shop, "rollback -l app=db")
     shop.has("second")
 
 
-def named_pvcs_are_rolled_back(shop):
+@pytest.mark.sweep
+def test_named_pvcs_are_rolled_back(shop):
     _follow_the_advice(shop, "rollback --pvc data-db-0 --pvc data-db-1")
     shop.has("second", "live")
 
 
-def named_pvcs_are_reserved(shop):
+@pytest.mark.sweep
+def test_named_pvcs_are_reserved(shop):
     _lose_the_cluster(shop)
     _follow_the_advice(shop, "restore --reserve --pvc data-db-0 --pvc data-db-1")
     assert [each["spec"]["target"]["persistentVolumeClaim"]["name"] for each in shop.restores()] == ["data-db-0"]
 
 
-def named_pvcs_are_restored(shop):
+@pytest.mark.sweep
+def test_named_pvcs_are_restored(shop):
     _lose_the_cluster(shop)
     _follow_the_advice(shop, "restore --pvc data-db-0 --pvc data-db-1")
     assert shop.phases() == ["Completed"]
 
 
-def all_other_pvcs_are_restored(shop):
+@pytest.mark.sweep
+def test_all_other_pvcs_are_restored(shop):
     _lose_the_cluster(shop)
     said = shop.runs(f"restore --all-pvcs --as-of {shop.before} --yes --wait", 1)
     assert "let it be created empty" in said and "location" not in said, said

@@ -1,12 +1,13 @@
-"""Scenes in which a requested run, a rollback or a team's policy must not cost a backup."""
+"""Scenarios in which a requested run, a rollback or a team's policy must not cost a backup."""
 
 from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
 from cinderbank.bank.metadata.state import read_live_commit
 from cinderbank.kube.paths import object_path
-from tests.life import cluster_restore
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_bank import BACKUP, PARENT, POLICY, RESTORE
-from tests.life.shared_cluster import SECRETS, SPEC
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_cluster_bank import BACKUP, PARENT, POLICY, RESTORE
+from tests.simulation.support.shared_cluster import SECRETS, SPEC
+import pytest
 
 RUNBOOK = "restore --all-pvcs --all-namespaces --cluster-bank cluster --site site-a --same-run --yes --wait"
 NOW = "schedule --name cluster --now -n team"
@@ -14,7 +15,7 @@ NOW = "schedule --name cluster --now -n team"
 
 def prepare(clock, folder):
     """team/data and team/logs have backups of January 4 at noon, and of midnight. It is noon on January 5."""
-    site = cluster_restore.prepare(clock, folder)
+    site = test_recovery_of_all_namespaces.prepare(clock, folder)
     _retain(site, keepLast=None, keepDaily=14, keepMonthly=12)
     site.volume("team", "data").content = "last night"
     _wait(site, DAY)
@@ -61,14 +62,15 @@ def _recovered(site):
     return site.volume("team", "data").content
 
 
-def a_run_now_keeps_the_backup_of_last_night(site):
+def test_a_run_now_keeps_the_backup_of_last_night(site):
     _run(site, NOW)
     site.run(10 * MINUTE)
     _roll_back(site)
     assert site.volume("team", "data").content == "last night"
 
 
-def a_requested_run_stays_for_two_days_and_takes_no_place_of_keep_last(site):
+@pytest.mark.sweep
+def test_a_requested_run_stays_for_two_days_and_takes_no_place_of_keep_last(site):
     _retain(site, keepLast=1, keepDaily=None, keepMonthly=None)
     for _ in range(2):
         _run(site, NOW)
@@ -79,7 +81,8 @@ def a_requested_run_stays_for_two_days_and_takes_no_place_of_keep_last(site):
     assert _runs(site) == ["07 00h"]
 
 
-def a_new_schedule_and_a_rebuilt_cluster_still_know_the_requested_run(site):
+@pytest.mark.sweep
+def test_a_new_schedule_and_a_rebuilt_cluster_still_know_the_requested_run(site):
     _retain(site, keepLast=1, keepDaily=None, keepMonthly=None)
     site.run(MINUTE - site.clock.seconds % MINUTE)  # at a whole minute, only its tag tells it from a scheduled run
     site.edit(POLICY, "team", trigger="before the upgrade")
@@ -97,7 +100,7 @@ def a_new_schedule_and_a_rebuilt_cluster_still_know_the_requested_run(site):
     assert [each["why"] for each in preview if each["name"].endswith("0105000000")] == [["MinGood", "Last"]] * 2
 
 
-def after_a_rollback_the_runbook_does_not_return_the_discarded_data(site):
+def test_after_a_rollback_the_runbook_does_not_return_the_discarded_data(site):
     _run(site, NOW)
     _roll_back(site, "--pvc data --pvc logs")
     assert _runs(site) == ["04 12h", "05 00h", "05 12h", "05 12h"], "one run for the set"
@@ -107,7 +110,7 @@ def after_a_rollback_the_runbook_does_not_return_the_discarded_data(site):
     assert _recovered(site) == "last night"
 
 
-def the_first_backup_after_a_rollback_builds_on_the_backup_that_was_restored(site):
+def test_the_first_backup_after_a_rollback_builds_on_the_backup_that_was_restored(site):
     _run(site, NOW)
     before = {each["status"]["backupID"] for each in _backups(site)}
     _roll_back(site)
@@ -117,14 +120,16 @@ def the_first_backup_after_a_rollback_builds_on_the_backup_that_was_restored(sit
     assert first["baseBackupID"] == restore["status"]["backupID"]
 
 
-def after_an_undo_the_runbook_returns_the_retained_volume(site):
+@pytest.mark.sweep
+def test_after_an_undo_the_runbook_returns_the_retained_volume(site):
     _roll_back(site)
     _run(site, "rollback --pvc data -n team --undo --yes")
     assert _runs(site) == ["04 12h", "05 00h", "05 12h", "05 12h"]
     assert _recovered(site) == "damaged"
 
 
-def the_run_after_a_rollback_waits_for_the_end_of_a_suspension(site):
+@pytest.mark.sweep
+def test_the_run_after_a_rollback_waits_for_the_end_of_a_suspension(site):
     site.edit(PARENT, "", policy={"suspend": True})
     source = {"backupRef": {"name": max(it["metadata"]["name"] for it in _backups(site) if _is_of_data(site, it))}}
     old_volume = site.plane.volume_of("data", "team")["metadata"]["name"]
@@ -152,7 +157,8 @@ def _add_team_policy(site, template=None, **retention):
     site.run(MINUTE)
 
 
-def the_rules_of_the_cluster_keep_the_backups_of_a_team(site):
+@pytest.mark.sweep
+def test_the_rules_of_the_cluster_keep_the_backups_of_a_team(site):
     _retain(site, keepDaily=2, keepMonthly=None)
     _add_team_policy(site, keepLast=1)
     _wait(site, 3 * DAY)
@@ -163,7 +169,7 @@ def the_rules_of_the_cluster_keep_the_backups_of_a_team(site):
     assert _runs(site, "db") == ["08 06h"]
 
 
-def a_policy_with_copies_still_protects_its_pvc(site):
+def test_a_policy_with_copies_still_protects_its_pvc(site):
     _retain(site, keepLast=1, keepDaily=None, keepMonthly=None)
     _add_team_policy(site, {"copies": [{"bankRef": {"name": "far"}}]}, keepLast=1)
     _wait(site, DAY)
@@ -175,7 +181,7 @@ def a_policy_with_copies_still_protects_its_pvc(site):
     assert volume_id not in [each["spec"]["source"]["volumeID"] for each in _backups(site)], "no stand-in is needed"
 
 
-def a_deleted_backup_leaves_the_copies_of_its_spec(site):
+def test_a_deleted_backup_leaves_the_copies_of_its_spec(site):
     """At the upgrade, one copy is complete and another is in progress."""
     for name, data in SECRETS.items():
         site.add_secret("team", name, data)
@@ -207,14 +213,16 @@ def _is_in_bank(site, bucket, backup_id):
     return read_live_commit(site.stores[bucket], "site-a", backup_id, site.volume("team", "data").id) is not None
 
 
-def the_rules_of_the_cluster_outlast_an_edit_of_the_default_policy(site):
+@pytest.mark.sweep
+def test_the_rules_of_the_cluster_outlast_an_edit_of_the_default_policy(site):
     _wait(site, DAY)
     site.edit(POLICY, "team", retention={"keepLast": 1, "keepDaily": None, "keepMonthly": None})
     site.run(5 * MINUTE)
     assert _runs(site) == ["04 12h", "05 00h", "06 00h"]
 
 
-def the_rules_of_the_cluster_leave_a_bank_of_the_team_alone(site):
+@pytest.mark.sweep
+def test_the_rules_of_the_cluster_leave_a_bank_of_the_team_alone(site):
     for name, data in SECRETS.items():
         site.add_secret("team", name, data)
     site.create("BackupBank", "team", "own", SPEC["bank"] | {"s3": SPEC["bank"]["s3"] | {"bucket": "of-team"}})
@@ -224,7 +232,8 @@ def the_rules_of_the_cluster_leave_a_bank_of_the_team_alone(site):
     assert _runs(site, "db") == ["06 06h"]
 
 
-def the_rules_of_the_cluster_decide_when_a_deleted_volume_expires(site):
+@pytest.mark.sweep
+def test_the_rules_of_the_cluster_decide_when_a_deleted_volume_expires(site):
     _retain(site, expireGoneAfter="2d")
     site.kube.merge_patch(
         "/api/v1/namespaces/team/persistentvolumeclaims/logs", {"metadata": {"labels": {"app": "db"}}}
@@ -244,7 +253,8 @@ def the_rules_of_the_cluster_decide_when_a_deleted_volume_expires(site):
     assert count() == 0
 
 
-def the_rules_of_the_cluster_apply_to_adopted_backups(site):
+@pytest.mark.sweep
+def test_the_rules_of_the_cluster_apply_to_adopted_backups(site):
     _retain(site, keepDaily=3, keepMonthly=None)
     _add_team_policy(site, keepLast=1, adopt="Prune")
     _wait(site, 2 * DAY)

@@ -1,15 +1,16 @@
-"""Scenes in which deleted and ephemeral PVCs compete with live ones for the quota of a recovery."""
+"""Scenarios in which deleted and ephemeral PVCs compete with live ones for the quota of a recovery."""
 
 import json
 
 from cinderbank.kube.paths import namespace_path, pvc_path
 from tests.fakes.ceph import configured_cluster
-from tests.life import cluster_restore
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster_restore import COMMAND, DATA, PARENT
-from tests.life.recovery_site import DirectJobs
-from tests.life.recovery_speed import _volume_path
-from tests.life.site import KEYSTONE, SETTINGS
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import COMMAND, DATA, PARENT
+from tests.simulation.support.recovery_site import DirectJobs
+from tests.simulation.scenarios.test_recovery_speed import _volume_path
+from tests.simulation.support.site import KEYSTONE, SETTINGS
+import pytest
 
 RETIRED = {("shop", "archive"): "old prices", ("team", "cache"): "old orders"}
 POLICY, STANDBY = "VolumeBackupPolicy", "VolumeStandby"
@@ -22,7 +23,7 @@ def _add_ephemeral(site, name):
 
 
 def prepare(clock, folder):
-    site = cluster_restore.prepare(clock, folder)
+    site = test_recovery_of_all_namespaces.prepare(clock, folder)
     site.ceph_directory = configured_cluster(folder / "ceph", KEYSTONE).directory
     for key, content in RETIRED.items():
         site.add_pvc(*key, content)
@@ -41,14 +42,15 @@ def _fail_over(site, volumes=100):
     site.cloud.quotas[""] = {"volumes": volumes, "snapshots": 100, "gigabytes": 1000}
 
 
-def live_pvcs_of_all_namespaces_get_the_quota(site):
+def test_live_pvcs_of_all_namespaces_get_the_quota(site):
     _fail_over(site, volumes=3)
     site.restore("--yes", "--wait", code=1, says=["Every live PVC has", "--skip-retired"])
     site.sync()
     site.restore("--yes", "--wait", "--skip-retired", says=["left out: shop/build, shop/archive, team/cache"])
 
 
-def a_stalled_retired_pvc_hides_no_lost_reservation(site):
+@pytest.mark.sweep
+def test_a_stalled_retired_pvc_hides_no_lost_reservation(site):
     _fail_over(site, volumes=4)
     site.restore("--yes", "--wait", code=1, says=["Every live PVC has"])
     site.kube.remove(_volume_path(site, "logs"))
@@ -57,7 +59,8 @@ def a_stalled_retired_pvc_hides_no_lost_reservation(site):
     )
 
 
-def a_resource_quota_goes_to_live_pvcs(site):
+@pytest.mark.sweep
+def test_a_resource_quota_goes_to_live_pvcs(site):
     _fail_over(site)
     site.add_namespace("team")
     quota = {"metadata": {"name": "storage"}, "spec": {"hard": {"requests.storage": "2Gi"}}}
@@ -69,7 +72,8 @@ def a_resource_quota_goes_to_live_pvcs(site):
     site.sync({key: it for key, it in DATA.items() if key[0] == "team"})
 
 
-def retired_pvcs_follow_without_wait_and_ephemeral_ones_by_name(site):
+@pytest.mark.sweep
+def test_retired_pvcs_follow_without_wait_and_ephemeral_ones_by_name(site):
     _fail_over(site)
     site.restore("--yes")
     assert site.restored() == sorted(DATA | RETIRED)
@@ -77,20 +81,23 @@ def retired_pvcs_follow_without_wait_and_ephemeral_ones_by_name(site):
     site.sync(DATA | RETIRED | {("shop", "build"): "scratch"})
 
 
-def nothing_is_retired_before_its_deletion(site):
+@pytest.mark.sweep
+def test_nothing_is_retired_before_its_deletion(site):
     _fail_over(site)
     assert len(site.plan("--skip-retired")["plan"]) == 3
     assert len(site.plan("--skip-retired", "--as-of", site.before_deletion)["plan"]) == 6
 
 
-def a_namespace_with_a_problem_keeps_its_quota(site):
+@pytest.mark.sweep
+def test_a_namespace_with_a_problem_keeps_its_quota(site):
     _fail_over(site, volumes=3)
     site.kube.put(namespace_path("team"), {"metadata": {"name": "team", "deletionTimestamp": "2027-01-04T12:00:00Z"}})
     site.restore("--yes", "--wait", code=1, says=["only after all others: shop/archive"])
     assert site.restored() == [("shop", "data")]
 
 
-def a_killed_command_keeps_the_order(site):
+@pytest.mark.sweep
+def test_a_killed_command_keeps_the_order(site):
     _fail_over(site, volumes=3)
     for requests in range(20, 900, 9):
         if site.command(*COMMAND, "--yes", requests=requests):
@@ -99,7 +106,8 @@ def a_killed_command_keeps_the_order(site):
     site.sync()
 
 
-def a_deleted_namespace_yields_to_the_others(site):
+@pytest.mark.sweep
+def test_a_deleted_namespace_yields_to_the_others(site):
     for path in [it for it in site.kube.objects if "/namespaces/shop" in it]:
         site.kube.drop(path)
     site.run(DAY, may_doze=True)
@@ -109,7 +117,8 @@ def a_deleted_namespace_yields_to_the_others(site):
     site.sync({key: it for key, it in DATA.items() if key[0] == "team"})
 
 
-def a_running_pod_yields_to_the_others(site):
+@pytest.mark.sweep
+def test_a_running_pod_yields_to_the_others(site):
     _add_ephemeral(site, "busy")
     site.back_up_all()
     _fail_over(site, volumes=3)
@@ -118,7 +127,8 @@ def a_running_pod_yields_to_the_others(site):
     site.sync()
 
 
-def a_deleted_pvc_returns_beside_the_originals(site):
+@pytest.mark.sweep
+def test_a_deleted_pvc_returns_beside_the_originals(site):
     done = site.command("restore", "--all-pvcs", "-n", "team", "--yes", "--wait")
     assert done.code == 1 and "original" in done.text and "empty" not in done.text, done.text
     site.sync({("team", "cache"): "old orders"})
@@ -128,7 +138,8 @@ def _require(holds, violation):
     assert holds, violation
 
 
-def a_standby_serves_live_pvcs_first(site):
+@pytest.mark.sweep
+def test_a_standby_serves_live_pvcs_first(site):
     def states():
         site.run(15 * MINUTE)
         return {it["source"]: it["state"] for it in site.get(STANDBY, "shop", "warm")["status"]["volumes"]}
@@ -154,7 +165,7 @@ def a_standby_serves_live_pvcs_first(site):
     assert states()["shop/build"] == "Current"
 
 
-def policies_leave_out_ephemeral_volumes(site):
+def test_policies_leave_out_ephemeral_volumes(site):
     def is_backed_up():
         return any(
             it["status"]["source"]["volumeID"] == site.volume("shop", "busy").id for it in site.all("VolumeBackup")

@@ -1,4 +1,4 @@
-"""Scenes of a namespace that is created again under a ClusterBackupBank. `team` had the PVCs `data` and `logs`."""
+"""Scenarios of a namespace that is created again under a ClusterBackupBank. `team` had the PVCs `data` and `logs`."""
 
 import json
 import threading
@@ -8,10 +8,11 @@ from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from tests.fakes import s3_server
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_commands import Terminal
-from tests.life.cluster_restore import DATA, RecoveryCluster, _SerialExecutor
-from tests.life.shared_cluster import SECRETS
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_cluster_bank_commands import Terminal
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RecoveryCluster, _SerialExecutor
+from tests.simulation.support.shared_cluster import SECRETS
+import pytest
 
 PARENT, BANK, RESTORE, POLICY = "ClusterBackupBank", "BackupBank", "VolumeRestore", "VolumeBackupPolicy"
 RUNBOOK = "restore --all-pvcs --all-namespaces --cluster-bank cluster --same-run --yes --wait"
@@ -96,7 +97,7 @@ def _shows_nothing_old(site):
     assert not [each for each in site.old_ids | site.old_volumes if each in objects]
 
 
-def the_next_owner_of_a_name_gets_no_data(site):
+def test_the_next_owner_of_a_name_gets_no_data(site):
     site.delete_namespace("team")
     site.clock.advance(60 * DAY)
     site.run(5 * MINUTE)
@@ -116,14 +117,15 @@ def the_next_owner_of_a_name_gets_no_data(site):
     assert site.try_restore("own", selector=_by_name("site")) == NEW
 
 
-def no_moment_shows_the_earlier_backups(site):
+def test_no_moment_shows_the_earlier_backups(site):
     site.delete_namespace("team")
     site.add_namespace("team")
     site.on_tick = lambda key: _shows_nothing_old(site)
     assert "hidden" in site.try_restore("at-once", selector=_by_name("data"))
 
 
-def the_policy_adopts_the_earlier_backups_after_the_grant(site):
+@pytest.mark.sweep
+def test_the_policy_adopts_the_earlier_backups_after_the_grant(site):
     site.reuse()
     site.edit(PARENT, "", policy={"retention": {"adopt": "Keep"}})
     site.back_up_new_team()
@@ -132,7 +134,8 @@ def the_policy_adopts_the_earlier_backups_after_the_grant(site):
     assert site.old_ids < {each["status"]["backupID"] for each in site.of_team("VolumeBackup")}
 
 
-def hidden_backups_are_not_adopted_or_deleted(site):
+@pytest.mark.sweep
+def test_hidden_backups_are_not_adopted_or_deleted(site):
     before = site.commits()
     site.reuse()
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1, "adopt": "Prune", "expireGoneAfter": "12h"}})
@@ -151,7 +154,8 @@ def hidden_backups_are_not_adopted_or_deleted(site):
     assert site.try_restore("old", selector=_by_name("logs")) == "lines"
 
 
-def a_pvc_waits_for_the_grant_and_is_not_empty(site):
+@pytest.mark.sweep
+def test_a_pvc_waits_for_the_grant_and_is_not_empty(site):
     site.reuse()
     bank_id = site.get(BANK, "team")["status"]["bankID"]
     site.edit(POLICY, "team", restore={"emptyIfNone": {"bankID": bank_id}})
@@ -169,7 +173,8 @@ def a_pvc_waits_for_the_grant_and_is_not_empty(site):
     assert site.volume("team", "data").content == "orders"
 
 
-def the_command_that_a_pending_pvc_names_restores_it(site):
+@pytest.mark.sweep
+def test_the_command_that_a_pending_pvc_names_restores_it(site):
     site.reuse()
     site.add_pvc("team", "data", dataSourceRef=FROM_POLICY)
     site.run(10 * MINUTE)
@@ -179,7 +184,7 @@ def the_command_that_a_pending_pvc_names_restores_it(site):
     assert [site.volume("team", name).content for name in ("data", "logs")] == ["orders", "lines"]
 
 
-def only_an_administrator_grants_and_only_to_one_namespace(site):
+def test_only_an_administrator_grants_and_only_to_one_namespace(site):
     site.reuse()
     assert "hidden" in site.team("restore --pvc data -n team --yes --wait", 1).text
     assert "only an administrator" in site.team("grant -n team --yes", 66).text
@@ -201,7 +206,8 @@ def only_an_administrator_grants_and_only_to_one_namespace(site):
     assert site.grants() and not site.visible()
 
 
-def a_rollback_grants_a_namespace_that_git_has_recreated(site):
+@pytest.mark.sweep
+def test_a_rollback_grants_a_namespace_that_git_has_recreated(site):
     before = f"{site.clock.now():%FT%TZ}"
     site.reuse()
     site.back_up_new_team()
@@ -211,7 +217,7 @@ def a_rollback_grants_a_namespace_that_git_has_recreated(site):
     assert site.volume("team", "data").content == "orders"
 
 
-def inherited_backups_stay_hidden_in_a_recreated_cluster_bank(site):
+def test_inherited_backups_stay_hidden_in_a_recreated_cluster_bank(site):
     site.fail_over(bank={"accessMode": "ReadOnly"})
     site.add_namespace("team")
     site.run(MINUTE)
@@ -225,7 +231,8 @@ def inherited_backups_stay_hidden_in_a_recreated_cluster_bank(site):
     assert site.reason(BANK, "team") == "Validated" and not site.visible()
 
 
-def later_backups_of_the_earlier_owner_are_hidden_too(site):
+@pytest.mark.sweep
+def test_later_backups_of_the_earlier_owner_are_hidden_too(site):
     """Its clock was ahead, so that the time in their IDs is after the creation of the new namespace."""
     site.clock.advance(HOUR)
     site.back_up_all()
@@ -235,7 +242,8 @@ def later_backups_of_the_earlier_owner_are_hidden_too(site):
     assert not site.visible()
 
 
-def the_off_site_bank_hides_them_and_keeps_them(site):
+@pytest.mark.sweep
+def test_the_off_site_bank_hides_them_and_keeps_them(site):
     site.install("offsite", bank={"s3": {"bucket": "far"}}, policy=None)
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
     site.run(10 * MINUTE)
@@ -254,7 +262,8 @@ def the_off_site_bank_hides_them_and_keeps_them(site):
     site.sync({("team", "data"): NEW})
 
 
-def a_standby_gets_no_hidden_backup(site):
+@pytest.mark.sweep
+def test_a_standby_gets_no_hidden_backup(site):
     site.fail_over()
     site.add_namespace("team")
     site.run(MINUTE)
@@ -267,7 +276,8 @@ def a_standby_gets_no_hidden_backup(site):
     assert site.get("VolumeStandby", "team", "warm")["status"]["volumeCount"] == 2
 
 
-def the_namespaces_of_the_upgrade_keep_their_backups(site):
+@pytest.mark.sweep
+def test_the_namespaces_of_the_upgrade_keep_their_backups(site):
     """The earlier release has kept no records, and `shop` was deleted under it."""
     site.delete_namespace("shop")
     site.delete_namespace("team")
@@ -283,7 +293,8 @@ def the_namespaces_of_the_upgrade_keep_their_backups(site):
     assert not site.visible()
 
 
-def a_rebuilt_cluster_ignores_the_records_of_the_lost_one(site):
+@pytest.mark.sweep
+def test_a_rebuilt_cluster_ignores_the_records_of_the_lost_one(site):
     records = list(site.kube.list_all(RECORDS))
     site.new_cluster()
     for each in records:
@@ -293,7 +304,8 @@ def a_rebuilt_cluster_ignores_the_records_of_the_lost_one(site):
     assert site.visible() == site.old_ids
 
 
-def lost_records_do_not_grant(site):
+@pytest.mark.sweep
+def test_lost_records_do_not_grant(site):
     site.reuse()
     for name in site.kube.names(RECORDS):
         site.kube.remove(f"{RECORDS}/{name}")
@@ -302,7 +314,8 @@ def lost_records_do_not_grant(site):
     assert not site.visible()
 
 
-def backups_go_on_if_no_record_can_be_written(site):
+@pytest.mark.sweep
+def test_backups_go_on_if_no_record_can_be_written(site):
     site.kube.refused["configmaps"] = Forbidden("exceeded quota")
     site.add_pvc("third", "data", "notes")
     site.run(MINUTE)
@@ -310,7 +323,7 @@ def backups_go_on_if_no_record_can_be_written(site):
     assert site.summary["pvcs"]["protected"] == 4, site.summary
 
 
-def all_namespaces_grants_only_those_that_it_creates(site):
+def test_all_namespaces_grants_only_those_that_it_creates(site):
     site.serve_bucket()
     site.delete_namespace("shop")
     site.reuse()
@@ -324,7 +337,7 @@ def all_namespaces_grants_only_those_that_it_creates(site):
     site.sync({key: content for key, content in DATA.items() if key[0] == "team"})
 
 
-def all_namespaces_learns_of_a_new_owner_from_the_operator_too(site):
+def test_all_namespaces_learns_of_a_new_owner_from_the_operator_too(site):
     """The bank has no marker, and the administrator may not read the records."""
     site.serve_bucket()
     site.reuse()
@@ -335,7 +348,8 @@ def all_namespaces_learns_of_a_new_owner_from_the_operator_too(site):
     assert not site.visible()
 
 
-def all_namespaces_brings_back_only_the_last_owner(site):
+@pytest.mark.sweep
+def test_all_namespaces_brings_back_only_the_last_owner(site):
     site.serve_bucket()
     site.reuse()
     site.back_up_new_team()
@@ -345,7 +359,7 @@ def all_namespaces_brings_back_only_the_last_owner(site):
     site.sync({("team", "data"): NEW})
 
 
-def the_runbook_at_another_site_restores_the_live_owner(site):
+def test_the_runbook_at_another_site_restores_the_live_owner(site):
     site.reuse()
     site.back_up_new_team()
     site.fail_over()
@@ -359,7 +373,8 @@ def the_runbook_at_another_site_restores_the_live_owner(site):
     assert site.try_restore("old", selector=_by_name("logs")) == "lines"
 
 
-def the_runbook_names_a_new_owner_without_backups(site):
+@pytest.mark.sweep
+def test_the_runbook_names_a_new_owner_without_backups(site):
     site.reuse()
     site.fail_over()
     assert "cinderbank grant -n team" in site.admin(f"{RUNBOOK} --site site-a", 1).text
@@ -371,7 +386,8 @@ def the_runbook_names_a_new_owner_without_backups(site):
     site.sync()
 
 
-def a_grant_holds_at_the_next_site(site):
+@pytest.mark.sweep
+def test_a_grant_holds_at_the_next_site(site):
     site.reuse()
     site.admin("grant -n team --yes")
     site.fail_over()
@@ -379,7 +395,8 @@ def a_grant_holds_at_the_next_site(site):
     site.sync()
 
 
-def a_recreated_namespace_at_an_idle_site_does_not_spoil_the_runbook(site):
+@pytest.mark.sweep
+def test_a_recreated_namespace_at_an_idle_site_does_not_spoil_the_runbook(site):
     site.fail_over()
     site.add_namespace("team")
     site.run(MINUTE)
@@ -405,7 +422,8 @@ def _lose_a_site_that_kept_the_earlier_owner(site):
     return of_new_owner
 
 
-def the_runbook_restores_a_lost_site_that_kept_the_earlier_owner(site):
+@pytest.mark.sweep
+def test_the_runbook_restores_a_lost_site_that_kept_the_earlier_owner(site):
     of_new_owner = _lose_a_site_that_kept_the_earlier_owner(site)
     site.admin(f"{RUNBOOK} --site site-b")
     site.admin(f"{RUNBOOK} --site site-b")
@@ -415,7 +433,8 @@ def the_runbook_restores_a_lost_site_that_kept_the_earlier_owner(site):
     assert of_new_owner and site.visible() and site.visible().isdisjoint(of_new_owner)
 
 
-def a_namespace_that_exists_needs_a_grant_for_the_earlier_owner(site):
+@pytest.mark.sweep
+def test_a_namespace_that_exists_needs_a_grant_for_the_earlier_owner(site):
     _lose_a_site_that_kept_the_earlier_owner(site)
     site.add_namespace("team")
     site.run(MINUTE)

@@ -6,16 +6,16 @@ from cinderbank.client.pvc.rollbacks import build_named_restore, with_replace_mo
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.paths import kind_path, pvc_path
 from cinderbank.mappings import deep_merge
-from tests.life import claim_commands
-from tests.life.claim_commands import REPLACE, UNDO
-from tests.life.clock import MINUTE
-from tests.life.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
-from tests.life.messages import mentions
+from tests.simulation.scenarios import test_rollback_undo_and_reservation
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, UNDO
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
+from tests.simulation.support.messages import mentions
 
 CLAIM = pvc_path("team", "data-db-0")
 FINALIZER = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
 LARGER = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
-prepare = claim_commands.prepare
+prepare = test_rollback_undo_and_reservation.prepare
 
 
 def _says(shop, words, code=0):
@@ -49,7 +49,7 @@ def _add_finalizer(shop):
         shop.kube.merge_patch(CLAIM, {"metadata": {"finalizers": [*has, FINALIZER]}})
 
 
-def a_controller_that_is_always_first_does_not_get_the_name(shop):
+def test_a_controller_that_is_always_first_does_not_get_the_name(shop):
     own = {
         "labels": {"backup": "nightly", "topology.kubernetes.io/zone": "a"},
         "annotations": {"argocd.argoproj.io/sync-options": "Delete=false", "kapp.k14s.io/original": "{}"},
@@ -74,7 +74,7 @@ def a_controller_that_is_always_first_does_not_get_the_name(shop):
     assert None in tries
 
 
-def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
+def test_a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
     def sync(create, body, is_dry):
         if not is_dry and body["metadata"]["name"] == "data-db-0" and "volumeName" in body["spec"]:
             shop.kube.has_guard = False
@@ -85,7 +85,7 @@ def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
     shop.has("second")
 
 
-def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
+def test_a_template_that_does_not_fit_is_refused_in_every_mode(shop):
     shop.kube.merge_patch(
         f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [deep_merge(_template(shop), LARGER)]}}
     )
@@ -95,7 +95,7 @@ def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
     _is_refused(shop, "--cascade=orphan", words=UNDO)
 
 
-def a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
+def test_a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
     _add_finalizer(shop)
     [*_, backup] = (each for each in shop.site.all("VolumeBackup") if "data-db-0" in str(each["status"]))
     spec = {
@@ -110,7 +110,7 @@ def a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
     _is_refused(shop, FINALIZER)
 
 
-def a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(shop):
+def test_a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(shop):
     shop.site.on_tick = lambda key: (
         any(it["status"].get("phase") == "Transferring" for it in shop.restores()) and _add_finalizer(shop)
     )
@@ -118,7 +118,7 @@ def a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(sh
     assert shop.phases() == ["Failed"] * 2
 
 
-def a_webhook_that_refuses_the_new_claim_stops_the_plan(shop):
+def test_a_webhook_that_refuses_the_new_claim_stops_the_plan(shop):
     def admit(create, body, is_dry):
         raise InvalidSpec('admission webhook "labels.example.org" denied the request: no cost-center', status_code=400)
 
@@ -126,7 +126,7 @@ def a_webhook_that_refuses_the_new_claim_stops_the_plan(shop):
     _is_refused(shop, "no cost-center")
 
 
-def a_webhook_that_protects_the_pod_stops_the_plan(shop):
+def test_a_webhook_that_protects_the_pod_stops_the_plan(shop):
     delete = shop.kube.delete
 
     def deleting(path, *more, **options):
@@ -138,7 +138,7 @@ def a_webhook_that_protects_the_pod_stops_the_plan(shop):
     _is_refused(shop, "the primary must not be deleted")
 
 
-def a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
+def test_a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
     def admit(create, body, is_dry):
         if (used := len(shop.kube.stored(pvc_path("team")))) >= limit:
             key = "persistentvolumeclaims"
@@ -156,12 +156,12 @@ def a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
     shop.has("second")
 
 
-def nothing_is_deleted_without_the_guard(shop):
+def test_nothing_is_deleted_without_the_guard(shop):
     shop.kube.has_guard = False
     _is_refused(shop, "cinderbank-swap-guard")
 
 
-def a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
+def test_a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     plane, bind = shop.site.plane, shop.site.plane._bind
     plane._bind = lambda path, claim: claim["spec"].get("volumeName", "").startswith("restored-") or bind(path, claim)
     volumes = set(shop.site.cloud.volumes)
@@ -176,7 +176,7 @@ def a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     assert "db-0" in plane.mounted and set(shop.site.cloud.volumes) == volumes
 
 
-def the_command_tells_that_a_pod_does_not_start_and_its_repetition_swaps_nothing(shop):
+def test_the_command_tells_that_a_pod_does_not_start_and_its_repetition_swaps_nothing(shop):
     plane, run = shop.site.plane, shop.site.plane._run
     plane._run = lambda path, pod: is_deleting(pod) and run(path, pod)
     assert mentions(_says(shop, f"{REPLACE} --timeout 5m", 75), "not ready", "pod/db-0 (Pending)")

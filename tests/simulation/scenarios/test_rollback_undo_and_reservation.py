@@ -16,12 +16,13 @@ from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.ui.lists import build_lists
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.control_plane import STATEFUL_SETS
-from tests.life.forks import in_fork
-from tests.life.messages import mentions
-from tests.life.site import Site
-from tests.life.team import Team
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.control_plane import STATEFUL_SETS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import Team
+import pytest
 
 REPLACE = "rollback -l app=db --yes"
 UNDO = "rollback -l app=db --undo --yes"
@@ -123,7 +124,7 @@ def _kill_at_every_request(shop, words, check):
             return
 
 
-def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
+def test_a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     assert "NothingToUndo" in shop.runs(UNDO, 64)
     shop.runs(REPLACE)
     first = shop.names()[0]
@@ -144,7 +145,7 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.has("live")
 
 
-def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
+def test_a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
     wal = shop.disks[1].volume.id
     shop.write("third")
     shop.fail_jobs(lambda request: isinstance(request, BackupTransfer) and request.source.id == wal)
@@ -161,7 +162,7 @@ def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
     shop.has("first")
 
 
-def backups_of_one_command_are_one_run(shop):
+def test_backups_of_one_command_are_one_run(shop):
     shop.runs("backup --pvc data-db-0 --tag why=alone --wait")
     shop.runs("backup --pvc wal --tag why=alone --wait")
     assert "NoCommonRun" in shop.runs(f"{REPLACE} --tag why=alone", 64)
@@ -172,7 +173,7 @@ def backups_of_one_command_are_one_run(shop):
     shop.has("by hand")
 
 
-def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
+def test_a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
     claim = shop.kube.get(pvc_path("team", "data-db-0"))
     for name in ("data-db-1", "data-db-extra-0"):
         shop.kube.create(
@@ -187,7 +188,7 @@ def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
     assert len(shop.restores()) == 1
 
 
-def a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
+def test_a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.fail_jobs(lambda request: request.backup_id == shop.disks[1].backups[-1].id)
     shop.runs(REPLACE, 1)
     shop.has("live")
@@ -200,7 +201,7 @@ def a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.has("live")
 
 
-def an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
+def test_an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     shop.kill_with_one_member(REPLACE)
     assert "cinderbank cancel" in shop.runs(f"{REPLACE} --as-of 1d", 64)
     shop.write("third")
@@ -214,7 +215,7 @@ def an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     assert shop.phases() == ["Canceled", "Completed", "Completed"] and shop.restarts() == 1
 
 
-def a_result_that_nobody_saw_is_news_for_an_hour(shop):
+def test_a_result_that_nobody_saw_is_news_for_an_hour(shop):
     def after(seconds):
         shop.site.run(seconds, may_doze=True)
         shop.runs(REPLACE)
@@ -224,7 +225,7 @@ def a_result_that_nobody_saw_is_news_for_an_hour(shop):
     assert [in_fork(partial(after, each)) for each in (HOUR / 2, 2 * HOUR)] == [2, 4]
 
 
-def a_missing_right_is_named(shop):
+def test_a_missing_right_is_named(shop):
     answer = urllib3.PoolManager.urlopen
 
     def refusing(pool, verb, address, *more, **options):
@@ -238,7 +239,8 @@ def a_missing_right_is_named(shop):
     assert not shop.restores()
 
 
-def a_rollback_is_killed_at_every_request(shop):
+@pytest.mark.nightly
+def test_a_rollback_is_killed_at_every_request(shop):
     def check(said):
         shop.has("second")
         assert shop.phases() == ["Completed"] * 2 and shop.restarts() == 1 and "To undo" in said
@@ -246,7 +248,8 @@ def a_rollback_is_killed_at_every_request(shop):
     _kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
 
 
-def an_undo_is_killed_at_every_request(shop):
+@pytest.mark.nightly
+def test_an_undo_is_killed_at_every_request(shop):
     def check(said):
         shop.has("live")
         assert shop.phases() == ["Completed"] * 4 and shop.restarts() == 2 and "To undo" in said
@@ -256,7 +259,8 @@ def an_undo_is_killed_at_every_request(shop):
     _kill_at_every_request(shop, UNDO, check)
 
 
-def a_reservation_is_killed_at_every_request(shop):
+@pytest.mark.nightly
+def test_a_reservation_is_killed_at_every_request(shop):
     def check(said):
         assert [each["status"]["swap"]["stage"] for each in shop.restores()] == ["Reserved"] * 2
         assert "The sync may begin" in said
@@ -265,7 +269,7 @@ def a_reservation_is_killed_at_every_request(shop):
     _kill_at_every_request(shop, RESERVE, check)
 
 
-def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
+def test_a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     shop.runs(f"{REPLACE} --as-of 1d")
     shop.write("third")
     shop.site.run(DAY, may_doze=True)
@@ -283,7 +287,7 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     assert "is skipped" in shop.runs(RESERVE) and shop.phases() == ["Completed"] * 2
 
 
-def a_claim_that_came_too_early_is_told_the_way_out(shop):
+def test_a_claim_that_came_too_early_is_told_the_way_out(shop):
     shop.lose_the_cluster()
     shop.runs("restore --pvc wal --reserve --yes --wait")
     shop.sync()
@@ -294,7 +298,7 @@ def a_claim_that_came_too_early_is_told_the_way_out(shop):
     shop.runs(RESERVE)
 
 
-def an_empty_volume_does_not_count_as_restored(shop):
+def test_an_empty_volume_does_not_count_as_restored(shop):
     shop.lose_the_cluster()
     claim = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
     claim["resources"] = {"requests": {"storage": "1Gi"}}
@@ -325,7 +329,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
     assert "ClaimHasOtherVolume" in shop.runs("restore --pvc wal --to-pvc new --reserve --yes", 1)
 
 
-def each_namespace_restores_with_its_own_bank(shop):
+def test_each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
     assert mentions(shop.runs("restore --all-pvcs -n spare --yes", 64), "spare", "PVCs", "team")
     said = shop.runs(f"{RESERVE} --map-namespace team=nowhere", 1)

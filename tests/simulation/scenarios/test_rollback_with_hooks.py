@@ -1,8 +1,9 @@
-"""Scenes of rollbacks of `team/data` and `team/wal`, whose policy has hooks. Their backups have `first` and `second`."""
+"""Scenarios of rollbacks of `team/data` and `team/wal`, whose policy has hooks. Their backups have `first` and `second`."""
 
 from cinderbank.api.view import AnyKind
-from tests.life.clock import DAY, MINUTE
-from tests.life.two_sites import TwoSites
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.two_sites import TwoSites
+import pytest
 
 ROLLBACK = "rollback --context a -n team -l app=db --yes"
 
@@ -35,13 +36,14 @@ def _is_backed_up(site, consistent):
         assert (each["status"]["phase"], AnyKind(each).holds("Consistent")) == ("Completed", consistent), each["status"]
 
 
-def the_run_after_a_rollback_has_its_hooks(sites):
+@pytest.mark.sweep
+def test_the_run_after_a_rollback_has_its_hooks(sites):
     sites.runs(ROLLBACK)
     sites.run(5 * MINUTE)
     _is_backed_up(sites.a, consistent=True)
 
 
-def the_run_after_a_rollback_needs_no_pod_of_a_stopped_application(sites):
+def test_the_run_after_a_rollback_needs_no_pod_of_a_stopped_application(sites):
     a = sites.a
     sites.scale(0, a)
     sites.runs(ROLLBACK)
@@ -52,7 +54,7 @@ def the_run_after_a_rollback_needs_no_pod_of_a_stopped_application(sites):
     assert {each["status"]["phase"] for each in _last_run(a)} == {"Failed"}, "any other run still needs its hooks"
 
 
-def the_repeat_of_a_failed_rollback_does_not_return_the_discarded_data(sites):
+def test_the_repeat_of_a_failed_rollback_does_not_return_the_discarded_data(sites):
     a = sites.a
     store, damaged = a.stores["backups"], _last_run(a)[0]["status"]["backupID"]
     store.delete_many([key for key in store.objects if f"/chunks/{damaged}/" in key])
@@ -68,7 +70,8 @@ def the_repeat_of_a_failed_rollback_does_not_return_the_discarded_data(sites):
     _has(a, "third")
 
 
-def a_rollback_a_day_after_a_failed_one_is_a_new_decision(sites):
+@pytest.mark.sweep
+def test_a_rollback_a_day_after_a_failed_one_is_a_new_decision(sites):
     a = sites.a
     store = a.stores["backups"]
     store.delete_many([key for key in store.objects if "/chunks/" in key])

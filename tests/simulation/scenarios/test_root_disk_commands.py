@@ -1,4 +1,4 @@
-"""Scenes of the CLI and the web UI with servers that boot from an image."""
+"""Scenarios of the CLI and the web UI with servers that boot from an image."""
 
 import json
 from dataclasses import replace
@@ -9,10 +9,11 @@ from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.lineage import root_disk_id
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.protection import BackUp, Protect
-from tests.life import root_disks
-from tests.life.root_disks import POLICY
+from tests.simulation.scenarios import test_root_disk_policies
+from tests.simulation.scenarios.test_root_disk_policies import POLICY
+import pytest
 
-prepare = root_disks.prepare
+prepare = test_root_disk_policies.prepare
 
 
 def _cli(site, line, code=0):
@@ -37,7 +38,7 @@ def _choice(site, name):
     return site.get(POLICY, "team", name)["spec"]["selector"]["servers"].get("rootDisks")
 
 
-def schedule_includes_root_disks_only_in_a_new_policy(site):
+def test_schedule_includes_root_disks_only_in_a_new_policy(site):
     for line in ("get", "get volumes", "describe policy/all"):
         assert "root disks of these servers: dns, web" in _cli(site, line)
     lists = _lists(site, POLICY)
@@ -52,7 +53,7 @@ def schedule_includes_root_disks_only_in_a_new_policy(site):
     assert "add --server" in _cli(site, "schedule web-data --root-disk", 64)
 
 
-def a_root_disk_is_listed_repeated_and_deleted(site):
+def test_a_root_disk_is_listed_repeated_and_deleted(site):
     root = _run(site)["web-root"]
     assert "backup/" not in _cli(site, "get --problems") and site.web in _cli(site, f"describe backup/{root['name']}")
     _cli(site, "schedule --all-volumes --name volumes")
@@ -72,7 +73,8 @@ def a_root_disk_is_listed_repeated_and_deleted(site):
     ]
 
 
-def a_restore_takes_a_whole_set(site):
+@pytest.mark.sweep
+def test_a_restore_takes_a_whole_set(site):
     site.cloud.snapshot_seconds = 10
     first, second = _run(site), _run(site)
     plan = _cli(site, "restore --server web --dry-run")
@@ -96,7 +98,8 @@ def a_restore_takes_a_whole_set(site):
     _cli(site, f"retry backup/{third['web-root']['name']} --wait")
 
 
-def the_name_follows_a_restored_server(site):
+@pytest.mark.sweep
+def test_the_name_follows_a_restored_server(site):
     _run(site)
     _cli(site, "restore --server dns --yes")
     cloud, server_id = site.cloud, site.cloud.new_id("server")

@@ -1,12 +1,13 @@
-"""Scenes of a policy for servers that boot from an image."""
+"""Scenarios of a policy for servers that boot from an image."""
 
 from dataclasses import replace
 
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.lineage import root_disk_id
-from tests.life.clock import HOUR
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
+from tests.simulation.support.clock import HOUR
+from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
+import pytest
 
 POLICY = "VolumeBackupPolicy"
 
@@ -46,7 +47,7 @@ def _status(site):
     return site.get(POLICY, "team", "all")["status"]
 
 
-def the_root_disk_of_a_new_server_builds_on_one_from_the_same_image(site):
+def test_the_root_disk_of_a_new_server_builds_on_one_from_the_same_image(site):
     servers = site.cloud.servers
     servers[site.web] = replace(servers[site.web], image_id="debian")
     first = _run(site)
@@ -61,7 +62,7 @@ def the_root_disk_of_a_new_server_builds_on_one_from_the_same_image(site):
     assert "baseBackupID" not in first["dns-root"].raw["status"]
 
 
-def a_policy_names_the_root_disks_that_it_leaves_out(site):
+def test_a_policy_names_the_root_disks_that_it_leaves_out(site):
     assert _status(site)["rootDisksLeftOut"] == {"count": 2, "servers": ["dns", "web"]}
     assert "NOT backed up: dns, web" in _status(site)["conditions"][0]["message"]
     assert AnyKind(site.get(POLICY, "team", "all")).condition("Stalled").reason == "RootDisksLeftOut"
@@ -74,7 +75,7 @@ def a_policy_names_the_root_disks_that_it_leaves_out(site):
     assert "root" not in str(_status(site)) and len(site.all("VolumeBackup")) == 1
 
 
-def a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
+def test_a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
     site.cloud.servers[site.web] = replace(site.cloud.servers[site.web], ephemeral_gib=100)
     site.run(70)  # the list of servers is cached for a minute
     backups = _run(site)
@@ -89,7 +90,7 @@ def a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
     assert AnyKind(site.get(POLICY, "team", "all")).holds("Ready")
 
 
-def root_disks_are_backed_up_drilled_pruned_and_restored(site):
+def test_root_disks_are_backed_up_drilled_pruned_and_restored(site):
     first = _run(site, drill={}, retention={"keepLast": 1})
     site.cloud.root_disks[site.web].content = "web system, updated"
     second = _run(site)
@@ -111,7 +112,8 @@ def root_disks_are_backed_up_drilled_pruned_and_restored(site):
     assert f"--volume={root.id}" in done.text and "--image" not in done.text
 
 
-def a_server_that_is_not_ready_costs_only_its_root_disk(site):
+@pytest.mark.sweep
+def test_a_server_that_is_not_ready_costs_only_its_root_disk(site):
     server = site.cloud.servers[site.web]
     for changes, remedy in (
         ({"status": "SHELVED_OFFLOADED"}, "unshelve"),
@@ -124,7 +126,8 @@ def a_server_that_is_not_ready_costs_only_its_root_disk(site):
         assert remedy in backups["web-root"].condition("Ready").message and backups["web-data"].holds("Together")
 
 
-def a_failed_or_abandoned_image_is_retried_once(site):
+@pytest.mark.sweep
+def test_a_failed_or_abandoned_image_is_retried_once(site):
     del site.cloud.servers[site.web]
     site.run(70)
     disk = site.cloud.root_disks[site.dns]
@@ -140,7 +143,8 @@ def a_failed_or_abandoned_image_is_retried_once(site):
         assert disk.images_made == 2
 
 
-def only_nova_can_say_that_a_root_disk_is_gone(site):
+@pytest.mark.sweep
+def test_only_nova_can_say_that_a_root_disk_is_gone(site):
     def is_kept_after_hours():
         site.run(1.5 * HOUR)
         return any(it["spec"]["source"] == {"rootDiskOf": site.dns} for it in site.all("VolumeBackup"))
@@ -160,7 +164,7 @@ def only_nova_can_say_that_a_root_disk_is_gone(site):
     assert not is_kept_after_hours()
 
 
-def servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
+def test_servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
     site.edit(POLICY, "team", "all", selector={"servers": {"ids": [site.web]}})
     site.cloud.unreachable_servers = (site.web,)
     site.run(70)
@@ -172,7 +176,8 @@ def servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
     assert len(_run(site)) == 3 and site.reason(POLICY, "team", "all") == "OnSchedule"
 
 
-def a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
+@pytest.mark.sweep
+def test_a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
     first = _run(site, suspend=True, rpo="1h", retention={"expireGoneAfter": "1h", "keepLast": 1})
     site.cloud.unreachable_servers = (site.dns,)
     site.run(1.5 * HOUR)
@@ -185,7 +190,8 @@ def a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
     assert _status(site)["lateVolumeIDs"] == [root_disk_id(site.dns)] and "goneVolumes" not in _status(site)
 
 
-def a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
+@pytest.mark.sweep
+def test_a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
     site.cloud.unreachable_servers = (site.dns,)
     site.run(70)
     for selector, reason in (
@@ -198,7 +204,8 @@ def a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
         assert site.reason(POLICY, "team", "all") == reason
 
 
-def a_server_of_a_cell_that_is_down_still_has_its_volumes_selected_by_name(site):
+@pytest.mark.sweep
+def test_a_server_of_a_cell_that_is_down_still_has_its_volumes_selected_by_name(site):
     site.edit(POLICY, "team", "all", selector={"volumeNames": ["*"]})
     site.cloud.unreachable_servers = (site.web,)
     site.run(70)
@@ -206,7 +213,7 @@ def a_server_of_a_cell_that_is_down_still_has_its_volumes_selected_by_name(site)
     assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
 
 
-def a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
+def test_a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
     cloud = site.cloud
     cloud.volume_types.insert(0, "luks")
     cloud.availability_zones = ["az1", "az2"]
@@ -221,7 +228,8 @@ def a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
     assert (root.content, root.volume_type, root.availability_zone) == ("dns system", "hdd", "az2")
 
 
-def a_server_that_leaves_the_selector_is_reported(site):
+@pytest.mark.sweep
+def test_a_server_that_leaves_the_selector_is_reported(site):
     site.edit(POLICY, "team", "all", selector={"servers": {"names": ["web", "dns"]}})
     _run(site)
     site.cloud.servers[site.dns] = replace(site.cloud.servers[site.dns], name="renamed")
@@ -229,7 +237,8 @@ def a_server_that_leaves_the_selector_is_reported(site):
     assert site.reason(POLICY, "team", "all") == "VolumesLost"
 
 
-def a_backup_waits_for_a_long_upload_of_another_image(site):
+@pytest.mark.sweep
+def test_a_backup_waits_for_a_long_upload_of_another_image(site):
     server = site.cloud.servers[site.web]
     site.cloud.servers[site.web] = replace(server, task_state="image_uploading")
     assert _reasons(_run(site, HOUR / 4), "Ready")["web-root"] == "VolumeBusy"
@@ -238,7 +247,8 @@ def a_backup_waits_for_a_long_upload_of_another_image(site):
     assert {it["status"]["phase"] for it in site.all("VolumeBackup")} == {"Completed"}
 
 
-def an_unsupported_root_disk_is_copied_only_once(site):
+@pytest.mark.sweep
+def test_an_unsupported_root_disk_is_copied_only_once(site):
     disk = site.cloud.root_disks[site.dns]
     disk.properties = {"kernel_id": "a-kernel"}
     assert _reasons(_run(site, HOUR / 2, repeat=None))["dns-root"] == "RootDiskUnsupported"
@@ -267,12 +277,14 @@ def _limit_glance(site, max_units):
     site.edit(POLICY, "team", "all", selector={"exclude": {"volumeNames": ["web-data"]}})
 
 
-def a_full_glance_quota_causes_no_fallback_to_a_larger_image(site):
+@pytest.mark.sweep
+def test_a_full_glance_quota_causes_no_fallback_to_a_larger_image(site):
     _limit_glance(site, 2)
     assert _reasons(_run(site)) == {"dns-root": "Committed", "web-root": "Committed"}
 
 
-def a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
+@pytest.mark.sweep
+def test_a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
     for name in "abc":
         site.cloud.add_image_server(name, "system")
     _limit_glance(site, 2)
@@ -284,7 +296,8 @@ def a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
     assert "copying the root disk into an image" in events and "taking a snapshot of the volume" not in events
 
 
-def a_failed_conversion_falls_back_to_raw_after_one_retry(site):
+@pytest.mark.sweep
+def test_a_failed_conversion_falls_back_to_raw_after_one_retry(site):
     site.edit(POLICY, "team", "all", selector={"exclude": {"servers": {"names": ["web"]}}})
     site.cloud.turn_out("image", "gone", times=2)
     [status] = (each.raw["status"] for each in _run(site).values())

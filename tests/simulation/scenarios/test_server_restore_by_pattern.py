@@ -1,4 +1,4 @@
-"""Scenes of `restore --server PATTERN` in a cluster."""
+"""Scenarios of `restore --server PATTERN` in a cluster."""
 
 import json
 from contextlib import contextmanager
@@ -12,15 +12,16 @@ from cinderbank.kube.paths import object_path
 from tests.fakes.cloud import Snapshot
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.small_cloud import RestoringCloud
-from tests.life import root_disks
-from tests.life.root_disk_commands import _cli, _run
+from tests.simulation.scenarios import test_root_disk_policies
+from tests.simulation.scenarios.test_root_disk_commands import _cli, _run
+import pytest
 
 ALL = "restore --server * --all-volumes --create-server --flavor small --yes"
 PLAN = ALL.replace("--yes", "--dry-run")
 
 
 def prepare(clock, folder):
-    site = root_disks.prepare(clock, folder)
+    site = test_root_disk_policies.prepare(clock, folder)
     site.cloud.add_volume(site.cloud.new_id("volume"), name="spare")
     _back_up(site)
     site.original_ids = set(site.cloud.volumes)
@@ -30,7 +31,7 @@ def prepare(clock, folder):
 def _back_up(site):
     _run(site)
     spare = next(each for each in site.cloud.volumes.values() if each.name == "spare")
-    places = site.get(root_disks.POLICY, "team", "all")["spec"]["template"]["spec"]
+    places = site.get(test_root_disk_policies.POLICY, "team", "all")["spec"]["template"]["spec"]
     name = f"spare-{len(site.all('VolumeBackup'))}"
     site.create("VolumeBackup", "team", name, places | {"source": {"volumeID": spare.id}})
     site.run(120)
@@ -83,7 +84,7 @@ def _delete_restores(site):
     site.run(10)
 
 
-def a_repeat_creates_the_servers_although_the_bank_has_newer_backups(site):
+def test_a_repeat_creates_the_servers_although_the_bank_has_newer_backups(site):
     with _new_project(site) as nova:
         _cli(site, f"{ALL} --timeout 1s", 75)
         _back_up(site)
@@ -92,7 +93,8 @@ def a_repeat_creates_the_servers_although_the_bank_has_newer_backups(site):
         assert "another set" in _cli(site, PLAN, 1)
 
 
-def a_repeat_needs_no_volume_restores(site):
+@pytest.mark.sweep
+def test_a_repeat_needs_no_volume_restores(site):
     with _new_project(site) as nova:
         _cli(site, "restore --server web --yes")
         _delete_restores(site)
@@ -102,7 +104,8 @@ def a_repeat_needs_no_volume_restores(site):
         _assert_whole(site, nova)
 
 
-def a_set_from_the_future_does_not_displace_a_later_one(site):
+@pytest.mark.sweep
+def test_a_set_from_the_future_does_not_displace_a_later_one(site):
     earlier_ids = _backup_ids(site)
     with _snapshots_dated_ahead(timedelta(days=31)):
         _run(site)
@@ -116,7 +119,8 @@ def a_set_from_the_future_does_not_displace_a_later_one(site):
             assert "its time is in the future" in str(plan["warnings"])
 
 
-def a_kill_at_any_request_leaves_exactly_the_project(site):
+@pytest.mark.sweep
+def test_a_kill_at_any_request_leaves_exactly_the_project(site):
     for requests in count(1):
         with _new_project(site) as nova:
             is_killed = site.command(*ALL.split(), requests=requests) is None

@@ -9,11 +9,11 @@ from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster import serve
-from tests.life.messages import mentions
-from tests.life.rebuilt import PLACES, Scene
-from tests.life.second_cluster import SecondCluster
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.cluster import serve
+from tests.simulation.support.messages import mentions
+from tests.simulation.scenarios.test_rebuilt_cluster import PLACES, Scene
+from tests.simulation.support.one_team.second_cluster import SecondCluster
 
 KEEP_ONE = dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1}
 FILES = {"source": {"volumeName": "files"}, "deletionPolicy": "Delete", **PLACES}
@@ -69,7 +69,7 @@ def _hold_all(scene):
         scene.change("VolumeBackup", raw["metadata"]["name"], hold=True)
 
 
-def a_copy_deletes_only_its_own(scene, **options):
+def test_a_copy_deletes_only_its_own(scene, **options):
     before = _begin(scene, **options)
     copy = _copy_of(scene)
     _hold_all(scene)
@@ -96,11 +96,11 @@ def a_copy_deletes_only_its_own(scene, **options):
     assert before <= scene.stored() and mentions(_retention_of(copy).message, "site-a", "site staging")
 
 
-def a_copy_deletes_none_of_an_earlier_release(scene):
-    a_copy_deletes_only_its_own(scene, records_owner=False)
+def test_a_copy_deletes_none_of_an_earlier_release(scene):
+    test_a_copy_deletes_only_its_own(scene, records_owner=False)
 
 
-def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
+def test_backups_without_an_owner_expire_once_the_copy_is_gone(scene):
     before = _begin(scene, records_owner=False)
     _copy_of(scene)
     scene.run(DAY)
@@ -111,7 +111,7 @@ def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
     assert not before & scene.stored()
 
 
-def a_cluster_restored_with_status_takes_over(scene):
+def test_a_cluster_restored_with_status_takes_over(scene):
     before = _begin(scene)
     _hold_all(scene)
     scene.change("VolumeBackup", "manual", hold=False)
@@ -129,7 +129,7 @@ def a_cluster_restored_with_status_takes_over(scene):
     assert done.code == 0 and scene.stored() == {held["status"]["backupID"]}, done.text
 
 
-def staging_from_git_adopts_nothing(scene):
+def test_staging_from_git_adopts_nothing(scene):
     before = _begin(scene)
     scene.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"}, suspend=True)
     staging = SecondCluster(scene.site, random.Random(2))
@@ -157,7 +157,7 @@ def staging_from_git_adopts_nothing(scene):
     assert scene.stored() == {scene.backup("manual").status.backup_id}
 
 
-def a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
+def test_a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
     broken = min(_begin(scene))
     scene.change("VolumeBackupPolicy", "nightly", retention={"keepLast": 2})
     scene.run(DAY)
@@ -175,7 +175,7 @@ def a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
     assert _retention_of(scene.site).reason == "BankUnavailable"
 
 
-def a_copy_in_another_namespace_deletes_nothing(scene, **options):
+def test_a_copy_in_another_namespace_deletes_nothing(scene, **options):
     before = _begin(scene, **options)
     scene.kube.put(namespace_path("test"), {"metadata": {"name": "test"}})
     for path, raw in [*scene.kube.objects.items()]:
@@ -192,8 +192,8 @@ def a_copy_in_another_namespace_deletes_nothing(scene, **options):
     assert len(before - scene.stored()) == 1
 
 
-def a_copy_in_another_namespace_deletes_none_of_an_earlier_release(scene):
-    a_copy_in_another_namespace_deletes_nothing(scene, records_owner=False)
+def test_a_copy_in_another_namespace_deletes_none_of_an_earlier_release(scene):
+    test_a_copy_in_another_namespace_deletes_nothing(scene, records_owner=False)
 
 
 prepare = Scene

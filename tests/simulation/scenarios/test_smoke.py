@@ -1,20 +1,20 @@
-"""The scenes of `make test`: policy runs, a failover to a standby with `restore --all-pvcs`, a rollback and its undo."""
+"""The scenarios of `make test`: policy runs, a failover to a standby with `restore --all-pvcs`, a rollback and its undo."""
 
 import io
 import json
 from unittest.mock import patch
 
 from cinderbank.runs.intents import is_temporary
-from tests.life.claim_commands import REPLACE, Shop
-from tests.life.clock import MINUTE
-from tests.life.recovery_site import STANDBY
-from tests.life.standby import _back_up, _change, _data, _synced, _with_each_transport
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, Shop
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.recovery_site import STANDBY
+from tests.simulation.scenarios.test_standby import _back_up, _change, _data, _synced, _with_each_transport
 
 prepare = Shop
 
 
 @_with_each_transport
-def a_standby_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site):
+def test_a_standby_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site):
     ids = [each.id for each in site.volumes()]
     assert all(is_temporary(each.facts()) for each in site.volumes())
     ready_at = site.standby.condition("Ready").last_transition_time
@@ -41,7 +41,7 @@ def a_standby_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site):
     assert [each.content for each in site.cloud.volumes.values()] == _data("fourth")
 
 
-def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
+def test_a_rollback_shows_its_plan_asks_and_restarts_once(shop):
     old = [shop.team.volume_of(each) for each in shop.disks]
     plan = json.loads(shop.site.command(*"rollback -l app=db --dry-run -o json".split()).out)  # noqa: SIM905
     assert [(row["claim"], row["oldVolume"]) for row in plan["plan"]] == [

@@ -1,17 +1,18 @@
-"""Scenes of docs/staging.md, docs/rename-namespace.md and docs/stolen-token.md: what they claim about later days and
+"""Scenarios of docs/staging.md, docs/rename-namespace.md and docs/stolen-token.md: what they claim about later days and
 later recoveries. tests/e2e/test_cluster_bank_tasks.py runs their commands."""
 
 from cinderbank.bank import layout
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import deep_merge
-from tests.life import cluster_restore
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster_restore import PARENT
-from tests.life.shared_cluster import SPEC
+from tests.simulation.scenarios import test_recovery_of_all_namespaces
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import PARENT
+from tests.simulation.support.shared_cluster import SPEC
+import pytest
 
 
 def prepare(clock, folder):
-    return cluster_restore.prepare(clock, folder)
+    return test_recovery_of_all_namespaces.prepare(clock, folder)
 
 
 def _succeeds(site, *words):
@@ -43,7 +44,8 @@ def _hand_over(site, pvc, namespace):
     site.run(60)
 
 
-def a_copy_in_staging_is_never_taken_for_production(site):
+@pytest.mark.sweep
+def test_a_copy_in_staging_is_never_taken_for_production(site):
     system = site.operator_namespace
     source = deep_merge(SPEC["bank"], {"accessMode": "ReadOnly", "s3": {"prefix": "production/shop"}})
     site.create("BackupBank", system, "source", source)
@@ -61,7 +63,8 @@ def a_copy_in_staging_is_never_taken_for_production(site):
     site.sync({("shop", "data"): "prices", ("staging", "data"): "test prices"})
 
 
-def a_renamed_namespace_is_recovered_under_its_new_name(site):
+@pytest.mark.sweep
+def test_a_renamed_namespace_is_recovered_under_its_new_name(site):
     bucket = site.stores["backups"]
     old_keys = [key for key in bucket.objects if key.startswith("production/shop/")]
     for key in old_keys:
@@ -85,7 +88,8 @@ def a_renamed_namespace_is_recovered_under_its_new_name(site):
     site.sync({("store", "data"): "new prices"})
 
 
-def the_copies_of_deleted_backups_stay_until_a_week_after_the_namespace_is_selected_again(site):
+@pytest.mark.sweep
+def test_the_copies_of_deleted_backups_stay_until_a_week_after_the_namespace_is_selected_again(site):
     site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None)
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
     site.run(10 * MINUTE)

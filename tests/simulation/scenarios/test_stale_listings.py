@@ -1,4 +1,4 @@
-"""Scenes of a ClusterBackupBank with `keepLast: 1` on an object store whose listings can be a week behind."""
+"""Scenarios of a ClusterBackupBank with `keepLast: 1` on an object store whose listings can be a week behind."""
 
 from dataclasses import replace
 
@@ -9,10 +9,11 @@ from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path
 from cinderbank.mappings import deep_merge
 from tests.fakes.replicated_store import ReplicatedStore
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster_restore import BACKUP, PARENT, RecoveryCluster, _SerialExecutor
-from tests.life.messages import mentions
-from tests.life.shared_cluster import Prefix
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import BACKUP, PARENT, RecoveryCluster, _SerialExecutor
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.shared_cluster import Prefix
+import pytest
 
 BANK = "BackupBank"
 DATABASE = {"matchLabels": {"app": "db"}}
@@ -106,7 +107,7 @@ def _replace_the_backups_with_unlisted_ones(site, text):
     site.assert_protected()
 
 
-def retention_keeps_what_unlisted_backups_need(site):
+def test_retention_keeps_what_unlisted_backups_need(site):
     assert mentions(AnyKind(site.get(BANK, "team")).condition("Ready").message, "Eventual", "8 days")
     first_chunks = site.chunks()
     _replace_the_backups_with_unlisted_ones(site, "second")
@@ -116,7 +117,8 @@ def retention_keeps_what_unlisted_backups_need(site):
     site.move_to("site-b", "second")
 
 
-def space_is_freed_after_eight_days(site):
+@pytest.mark.nightly
+def test_space_is_freed_after_eight_days(site):
     first_chunks = site.chunks()
     _replace_the_backups_with_unlisted_ones(site, "second")
     site.edit(PARENT, "", policy={"suspend": True})
@@ -131,7 +133,8 @@ def space_is_freed_after_eight_days(site):
     site.move_to("site-b", "second")
 
 
-def a_team_cannot_confirm_the_listings(site):
+@pytest.mark.nightly
+def test_a_team_cannot_confirm_the_listings(site):
     first_chunks = site.chunks()
     site.edit(BANK, "team", s3={"listingConsistency": "Strong"})
     done = site.command("delete", "tables", "journal", "--all-backups", "-n", "team", "--yes")
@@ -142,7 +145,8 @@ def a_team_cannot_confirm_the_listings(site):
     assert site.get(BANK, "team")["spec"]["s3"]["listingConsistency"] == "Eventual"
 
 
-def a_rollback_a_failover_and_the_way_back_while_deleted_backups_are_listed(site):
+@pytest.mark.nightly
+def test_a_rollback_a_failover_and_the_way_back_while_deleted_backups_are_listed(site):
     site.bucket.misses = lambda replica, key: "/tombs/" in key or key not in site.bucket.objects
     for text in ("second", "third"):
         site.write(text)
@@ -160,7 +164,8 @@ def a_rollback_a_failover_and_the_way_back_while_deleted_backups_are_listed(site
     site.move_to("site-a-rebuilt", "at B", "--site=site-b")
 
 
-def a_failover_neither_skips_nor_empties_a_namespace_whose_backups_are_unlisted(site):
+@pytest.mark.nightly
+def test_a_failover_neither_skips_nor_empties_a_namespace_whose_backups_are_unlisted(site):
     with site.bucket.missing("/shop/"):
         site.skip(days=1)
     restore = {"emptyIfNone": {"bankID": site.get(BANK, "shop")["status"]["bankID"]}}

@@ -1,4 +1,4 @@
-"""Scenes with a warm standby of the shop's two PVCs. tests/e2e/test_standby.py has real bytes."""
+"""Scenarios with a warm standby of the shop's two PVCs. tests/e2e/test_standby.py has real bytes."""
 
 import json
 import random
@@ -11,13 +11,16 @@ from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ui.lists import build_lists
-from tests.life.claim_commands import Shop
-from tests.life.clock import DAY, MINUTE
-from tests.life.forks import in_fork
-from tests.life.messages import mentions
-from tests.life.other_site import run_policy
-from tests.life.recovery_site import STANDBY, RecoverySite
-from tests.life.second_cluster import restore_objects
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.one_team.other_site import run_policy
+from tests.simulation.support.recovery_site import STANDBY, RecoverySite
+from tests.simulation.support.one_team.second_cluster import restore_objects
+import pytest
+
+pytestmark = pytest.mark.timeout(1800)
 
 prepare = Shop
 CREATE = "standby", "--all-pvcs", "--wait", "--timeout=20m"
@@ -70,7 +73,7 @@ def _fail_one(site):
 
 
 @_with_each_transport
-def a_failover_applies_what_is_missing_forwards_and_backwards(shop, site):
+def test_a_failover_applies_what_is_missing_forwards_and_backwards(shop, site):
     ids, first = [*site.cloud.volumes], max(each.at for each in shop.team.complete_sets("db")[-1])
 
     def check(text, *options):
@@ -83,7 +86,7 @@ def a_failover_applies_what_is_missing_forwards_and_backwards(shop, site):
     check("first", f"--as-of={first:%F}T23:00:00Z")
 
 
-def a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
+def test_a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
     site = _ready(shop)
     site.cloud.volume_types = (*site.cloud.volume_types, "other")
     said = site.runs("restore", "--pvc=wal", "--volume-type=other", "--dry-run").text
@@ -94,7 +97,7 @@ def a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
 
 
 @_with_each_transport
-def a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site):
+def test_a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site):
     volume = site.volumes()[0]
     volume.status, volume.content = "in-use", "written by a stranger"
     site.run(2 * MINUTE)
@@ -108,13 +111,13 @@ def a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site):
     assert site.fail_over() == _data("second") and volume.id in site.cloud.volumes
 
 
-def a_write_that_bypasses_cinder_is_found_by_the_stamp(shop):
+def test_a_write_that_bypasses_cinder_is_found_by_the_stamp(shop):
     site = _ready(shop, "Ceph")
     site.volumes()[0].content = "written with rbd"
     assert site.fail_over() == _data("second")
 
 
-def an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
+def test_an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
     site = _ready(shop)
     _back_up(shop)
     site.until(lambda: _contents(site) == _data("third"))
@@ -125,7 +128,7 @@ def an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
     assert site.fail_over() == _data("third")
 
 
-def an_attachment_during_a_ceph_job_voids_its_stamp(shop):
+def test_an_attachment_during_a_ceph_job_voids_its_stamp(shop):
     site = _ready(shop, "Ceph")
     _back_up(shop)
     site.until(lambda: len(site.transfers.running) == 2)
@@ -134,7 +137,8 @@ def an_attachment_during_a_ceph_job_voids_its_stamp(shop):
     assert [each.compared_all for each in site.transfers.results] == [False, False, True]
 
 
-def a_refused_rbd_image_shows_its_remedy_and_does_not_stop_a_failover(shop):
+@pytest.mark.nightly
+def test_a_refused_rbd_image_shows_its_remedy_and_does_not_stop_a_failover(shop):
     site = _ready(shop, "Ceph")
     wal, refusal = site.volumes()[1].id, JobFailed("CephUnusable", "rename the copy", retryable=False)
 
@@ -151,7 +155,7 @@ def a_refused_rbd_image_shows_its_remedy_and_does_not_stop_a_failover(shop):
     _synced(site, "third")
 
 
-def a_volume_in_use_is_not_taken(shop):
+def test_a_volume_in_use_is_not_taken(shop):
     site = _ready(shop)
     volume = site.volumes()[0]
     volume.status, volume.content = "in-use", "written by a stranger"
@@ -160,7 +164,7 @@ def a_volume_in_use_is_not_taken(shop):
 
 
 @_with_each_transport
-def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
+def test_without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
     _half_updated(shop, site)
     site.lose_the_bank()
     site.run(20 * MINUTE)
@@ -169,7 +173,7 @@ def without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
 
 
 @_with_each_transport
-def a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site):
+def test_a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site):
     _change(site, interval="24h")
     _fail_one(site)
     _back_up(shop)
@@ -183,7 +187,7 @@ def a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site
     assert len(names) == 2 and site.fail_over(AS_IS) == _data("second")
 
 
-def a_volume_that_was_taken_as_it_is_keeps_its_run_and_outlives_a_cancel(shop):
+def test_a_volume_that_was_taken_as_it_is_keeps_its_run_and_outlives_a_cancel(shop):
     site = _ready(shop)
     wal = site.volumes()[1]
     site.runs("restore", "--pvc=wal", "--reserve", AS_IS, "--yes", "--wait")
@@ -194,7 +198,7 @@ def a_volume_that_was_taken_as_it_is_keeps_its_run_and_outlives_a_cancel(shop):
     assert [each.content for each in site.cloud.volumes.values()] == _data("second") and wal.status == "available"
 
 
-def an_incomplete_run_and_a_single_backup_are_skipped(shop):
+def test_an_incomplete_run_and_a_single_backup_are_skipped(shop):
     site = _ready(shop)
     shop.fail_jobs(lambda request: getattr(request, "source", None) and request.source.id == shop.disks[1].volume.id)
     _back_up(shop)
@@ -207,7 +211,7 @@ def an_incomplete_run_and_a_single_backup_are_skipped(shop):
 
 
 @_with_each_transport
-def it_follows_an_extension_a_rollback_and_an_expired_base(shop, site):
+def test_it_follows_an_extension_a_rollback_and_an_expired_base(shop, site):
     ids, volume = [*site.cloud.volumes], shop.disks[0].volume
     volume.size_gib += 1
     _back_up(shop)
@@ -222,7 +226,8 @@ def it_follows_an_extension_a_rollback_and_an_expired_base(shop, site):
     assert site.fail_over() == _data("fourth") and [*site.cloud.volumes] == ids
 
 
-def an_emptied_bank_costs_no_volume_and_no_data(shop):
+@pytest.mark.sweep
+def test_an_emptied_bank_costs_no_volume_and_no_data(shop):
     site = _ready(shop)
     _change(site, deletionPolicy="Delete")
     for run in shop.team.complete_sets("db"):
@@ -233,14 +238,14 @@ def an_emptied_bank_costs_no_volume_and_no_data(shop):
     assert site.reason() == "BackupNotFound" and site.fail_over(AS_IS) == _data("second")
 
 
-def with_glance_alone_nothing_is_created(shop):
+def test_with_glance_alone_nothing_is_created(shop):
     site = RecoverySite(shop.team, "Glance")
     assert "devices.enabled=true" in site.runs(*CREATE, code=1).text
     assert site.reason() == "StandbyNeedsTransport" and "create_volume" not in site.faults.tried
     assert site.fail_over() == _data("second")
 
 
-def without_snapshots_nothing_stays(shop):
+def test_without_snapshots_nothing_stays(shop):
     site = RecoverySite(shop.team, "Device")
     site.cloud.becomes = lambda kind, usual: "error" if kind == "snapshot" else usual
     site.runs(*CREATE, code=1)
@@ -249,7 +254,7 @@ def without_snapshots_nothing_stays(shop):
     assert not site.cloud.volumes and not site.cloud.snapshots
 
 
-def a_small_quota_is_reported_before_anything_is_created(shop):
+def test_a_small_quota_is_reported_before_anything_is_created(shop):
     site = RecoverySite(shop.team, "Device")
     site.cloud.quotas[""] = {"volumes": 9, "snapshots": 1, "gigabytes": 99}
     assert mentions(site.runs(*CREATE, code=1).text, "snapshots", "1 free", "2 needed")
@@ -258,7 +263,8 @@ def a_small_quota_is_reported_before_anything_is_created(shop):
     site.until(lambda: site.standby.holds("Synced"))
 
 
-def a_copy_of_the_cluster_adopts_only_after_the_original_has_died(shop):
+@pytest.mark.sweep
+def test_a_copy_of_the_cluster_adopts_only_after_the_original_has_died(shop):
     site = _ready(shop, "Ceph")
     ids, copy = [*site.cloud.volumes], RecoverySite(shop.team, "Ceph", random.Random(3))
     copy.cloud = copy.team.cloud = copy.plane.cloud = site.cloud
@@ -275,7 +281,8 @@ def a_copy_of_the_cluster_adopts_only_after_the_original_has_died(shop):
     assert site.reason() == "StandbyOwnedElsewhere" and not site.transfers.results
 
 
-def deletion_follows_the_policy_and_spares_a_copy_of_the_metadata(shop):
+@pytest.mark.sweep
+def test_deletion_follows_the_policy_and_spares_a_copy_of_the_metadata(shop):
     site = _ready(shop)
     ids, original = [*site.cloud.volumes], site.volumes()[0]
     clone = site.cloud.add_volume(site.cloud.new_id("volume"), name=original.name, size_gib=original.size_gib)
@@ -291,7 +298,7 @@ def deletion_follows_the_policy_and_spares_a_copy_of_the_metadata(shop):
     assert [each.content for each in site.cloud.volumes.values()] == ["a user's data"] and not site.cloud.snapshots
 
 
-def a_deleted_volume_and_deleted_updates_are_replaced(shop):
+def test_a_deleted_volume_and_deleted_updates_are_replaced(shop):
     site = _ready(shop)
     del site.cloud.volumes[site.volumes()[0].id]
     for raw in site.all("VolumeRestore"):
@@ -301,7 +308,7 @@ def a_deleted_volume_and_deleted_updates_are_replaced(shop):
     assert site.fail_over(AS_IS) == _data("second")
 
 
-def the_lag_and_a_wrong_name_are_shown(shop):
+def test_the_lag_and_a_wrong_name_are_shown(shop):
     site = _ready(shop)
     assert "standby/site-a" in site.runs("standby", "--all-pvcs").out  # a second time, without a question
     assert "LAG" in site.runs("get", "standbys").out and "team/wal" in site.runs("describe", "standby/site-a").out
@@ -324,7 +331,7 @@ def _half_updated(shop, site):
     site.run(20)
 
 
-def a_volume_that_is_ahead_of_the_bank_is_not_repaired_with_older_data(shop):
+def test_a_volume_that_is_ahead_of_the_bank_is_not_repaired_with_older_data(shop):
     site = _ready(shop)
     for each in shop.team.complete_sets("db")[0]:
         shop.team.bank().delete("site-a", each.id)
@@ -335,7 +342,8 @@ def a_volume_that_is_ahead_of_the_bank_is_not_repaired_with_older_data(shop):
     _synced(site, "third")
 
 
-def an_adoption_keeps_the_snapshots_of_an_interrupted_update(shop):
+@pytest.mark.sweep
+def test_an_adoption_keeps_the_snapshots_of_an_interrupted_update(shop):
     site = _ready(shop)
     _half_updated(shop, site)
     site.kube.remove(STANDBY)
@@ -347,7 +355,7 @@ def an_adoption_keeps_the_snapshots_of_an_interrupted_update(shop):
     assert len(site.cloud.volumes) == 2 and not site.cloud.snapshots
 
 
-def a_volume_that_a_user_has_taken_over_is_left_alone(shop):
+def test_a_volume_that_a_user_has_taken_over_is_left_alone(shop):
     site = _ready(shop)
     untagged, retained = site.volumes()
     del untagged.metadata["cinderbank.io/standby"]
@@ -359,7 +367,7 @@ def a_volume_that_a_user_has_taken_over_is_left_alone(shop):
     assert untagged.content == retained.content == "written by a stranger" and len(site.cloud.volumes) == 4
 
 
-def a_snapshot_with_a_foreign_write_is_not_handed_over(shop):
+def test_a_snapshot_with_a_foreign_write_is_not_handed_over(shop):
     site = _ready(shop, "Ceph")
     site.volumes()[0].content = "written with rbd"
     _half_updated(shop, site)
@@ -370,7 +378,8 @@ def a_snapshot_with_a_foreign_write_is_not_handed_over(shop):
     )
 
 
-def a_stuck_snapshot_and_a_failing_update_block_no_failover(shop):
+@pytest.mark.sweep
+def test_a_stuck_snapshot_and_a_failing_update_block_no_failover(shop):
     site = _ready(shop)
     _half_updated(shop, site)
     site.cloud.snapshots[site.standby.status.volumes[0].snapshot_id].status = "error_deleting"
@@ -380,7 +389,8 @@ def a_stuck_snapshot_and_a_failing_update_block_no_failover(shop):
     assert site.standby.holds("CleanedUp") is False
 
 
-def a_stuck_snapshot_is_reported_and_delays_a_failover_by_minutes(shop):
+@pytest.mark.sweep
+def test_a_stuck_snapshot_is_reported_and_delays_a_failover_by_minutes(shop):
     site = _ready(shop)
     ids = [*site.cloud.volumes]
 
@@ -415,14 +425,16 @@ def a_stuck_snapshot_is_reported_and_delays_a_failover_by_minutes(shop):
     check("delete_seconds", "deleting", "third")
 
 
-def a_stuck_volume_is_reported(shop):
+@pytest.mark.sweep
+def test_a_stuck_volume_is_reported(shop):
     site = RecoverySite(shop.team, "Device")
     site.cloud.becomes = lambda kind, usual: "creating" if kind == "volume" else usual
     site.runs(*CREATE, "--timeout=20m", code=1)
     assert site.reason() == "VolumeTimeout" and len(site.cloud.volumes) == 2
 
 
-def a_stuck_clone_stalls_the_restore_until_it_ends(shop):
+@pytest.mark.sweep
+def test_a_stuck_clone_stalls_the_restore_until_it_ends(shop):
     site = _ready(shop)
     _half_updated(shop, site)
     site.lose_the_bank()
@@ -438,7 +450,7 @@ def a_stuck_clone_stalls_the_restore_until_it_ends(shop):
     assert site.start_application() == _data("second")
 
 
-def an_attachment_during_the_wait_for_a_job_slot_is_not_taken_for_ours(shop):
+def test_an_attachment_during_the_wait_for_a_job_slot_is_not_taken_for_ours(shop):
     site = _ready(shop)
     site.faults.lasting["start_job"] = lambda: Unavailable("all slots are in use", reason="NoTransferSlot")
     _back_up(shop)
@@ -449,7 +461,7 @@ def an_attachment_during_the_wait_for_a_job_slot_is_not_taken_for_ours(shop):
     assert sorted(each.compared_all for each in site.transfers.results) == [False, True]
 
 
-def without_the_bank_its_updates_and_spare_quota_the_pvcs_still_get_one_run(shop):
+def test_without_the_bank_its_updates_and_spare_quota_the_pvcs_still_get_one_run(shop):
     site = _ready(shop)
     site.cloud.quotas[""] = {"volumes": 3, "snapshots": 2, "gigabytes": 99}
     _half_updated(shop, site)
@@ -463,7 +475,7 @@ def without_the_bank_its_updates_and_spare_quota_the_pvcs_still_get_one_run(shop
     assert site.plane.volume_of("data-db-0")["spec"]["csi"]["fsType"] == "xfs"
 
 
-def a_restore_does_not_wait_for_a_standby_that_cannot_be_reconciled(shop):
+def test_a_restore_does_not_wait_for_a_standby_that_cannot_be_reconciled(shop):
     site = _ready(shop)
 
     def check(**spec):
@@ -474,7 +486,7 @@ def a_restore_does_not_wait_for_a_standby_that_cannot_be_reconciled(shop):
     check(cloudCredentialsRef={"secretName": "missing"})
 
 
-def an_outage_is_waited_for_and_a_lost_answer_leaves_nothing(shop):
+def test_an_outage_is_waited_for_and_a_lost_answer_leaves_nothing(shop):
     site = RecoverySite(shop.team, "Device")
     for verb in ("create_volume", "create_snapshot", "add_metadata", "delete_snapshot", "start_job"):
         site.faults.fail_next(verb, Unavailable("no connection"))
@@ -484,7 +496,7 @@ def an_outage_is_waited_for_and_a_lost_answer_leaves_nothing(shop):
     assert site.fail_over() == _data("second") and len(site.cloud.volumes) == 2
 
 
-def a_data_source_takes_the_volumes(shop):
+def test_a_data_source_takes_the_volumes(shop):
     site = _ready(shop)
     volumes = site.volumes()
     site.team.sync(fills=True)
@@ -493,7 +505,8 @@ def a_data_source_takes_the_volumes(shop):
     assert [each.content for each in volumes] == _data("second")
 
 
-def a_rollback_takes_the_volumes(shop):
+@pytest.mark.sweep
+def test_a_rollback_takes_the_volumes(shop):
     site = _ready(shop)
     volumes = site.volumes()
     site.fail_over("--standby=never")
@@ -503,7 +516,8 @@ def a_rollback_takes_the_volumes(shop):
     assert [each.content for each in volumes] == _data("third")
 
 
-def more_volumes_than_job_slots_fail_over_in_the_middle_of_an_update(shop):
+@pytest.mark.sweep
+def test_more_volumes_than_job_slots_fail_over_in_the_middle_of_an_update(shop):
     cloud, site = shop.site.cloud, RecoverySite(shop.team, "Device")
     cloud.quotas[""]["snapshots"] = 100
     sources = [cloud.add_volume(cloud.new_id("volume"), name=f"disk-{number}", size_gib=1) for number in range(20)]
@@ -554,16 +568,18 @@ def _killed_in_update(shop, site, then):
     _at_every_effect(site, play)
 
 
+@pytest.mark.nightly
 @_with_each_transport
-def killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site):
+def test_killed_at_every_step_of_an_update_that_races_with_a_failover(shop, site):
     def then():
         assert site.fail_over() == _data("third")
 
     _killed_in_update(shop, site, then)
 
 
+@pytest.mark.nightly
 @_with_each_transport
-def killed_at_every_step_of_an_update_with_its_jobs_and_the_bank(shop, site):
+def test_killed_at_every_step_of_an_update_with_its_jobs_and_the_bank(shop, site):
     def then():
         site.transfers.kill()
         site.lose_the_bank()
@@ -591,22 +607,25 @@ def _killed_in_handover(site, text, *options):
     _at_every_effect(site, play)
 
 
+@pytest.mark.nightly
 @_with_each_transport
-def killed_at_every_step_of_a_handover(shop, site):
+def test_killed_at_every_step_of_a_handover(shop, site):
     _change(site, interval="24h")
     _back_up(shop)
     _killed_in_handover(site, "third")
 
 
+@pytest.mark.nightly
 @_with_each_transport
-def killed_at_every_step_of_a_handover_without_the_bank(shop, site):
+def test_killed_at_every_step_of_a_handover_without_the_bank(shop, site):
     _back_up(shop)
     site.until(lambda: site.transfers.running)
     site.lose_the_bank()
     _killed_in_handover(site, "second", AS_IS)
 
 
-def killed_at_every_step_of_the_first_fill(shop):
+@pytest.mark.nightly
+def test_killed_at_every_step_of_the_first_fill(shop):
     site = RecoverySite(shop.team, "Device")
     site.runs("standby", "--all-pvcs")
 

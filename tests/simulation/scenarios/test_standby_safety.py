@@ -1,18 +1,18 @@
-"""Scenes in which a standby has the only copy of its data, meets the quirks of Cinder, or has to explain its state."""
+"""Scenarios in which a standby has the only copy of its data, meets the quirks of Cinder, or has to explain its state."""
 
 import json
 import re
 from functools import partial
 
 from cinderbank.api.view import VolumeRestore
-from tests.life.claim_commands import Shop
-from tests.life.clock import DAY, MINUTE
-from tests.life.cluster import copied
-from tests.life.control_plane import STATEFUL_SETS
-from tests.life.forks import in_fork
-from tests.life.other_site import run_policy
-from tests.life.recovery_site import STANDBY, RecoverySite
-from tests.life.standby import (
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.cluster import copied
+from tests.simulation.support.control_plane import STATEFUL_SETS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.one_team.other_site import run_policy
+from tests.simulation.support.recovery_site import STANDBY, RecoverySite
+from tests.simulation.scenarios.test_standby import (
     AS_IS,
     CREATE,
     _back_up,
@@ -24,6 +24,9 @@ from tests.life.standby import (
     _ready,
     _synced,
 )
+import pytest
+
+pytestmark = pytest.mark.timeout(1800)
 
 prepare = Shop
 RESTORE = "restore", "--all-pvcs", "--site=site-a", "--yes", "--wait", "--timeout=20m"
@@ -58,7 +61,7 @@ def _as_in_version_0_4(site):
     site.kube.apply(f"{STANDBY}/status", raw, "")
 
 
-def a_run_that_the_bank_has_lost_survives_a_failover(shop):
+def test_a_run_that_the_bank_has_lost_survives_a_failover(shop):
     site = _ready(shop)
 
     def check(lost, has_noticed):
@@ -76,7 +79,8 @@ def a_run_that_the_bank_has_lost_survives_a_failover(shop):
         in_fork(partial(check, lost, has_noticed))
 
 
-def no_kind_of_restore_overwrites_a_run_that_has_lost_a_member(shop):
+@pytest.mark.sweep
+def test_no_kind_of_restore_overwrites_a_run_that_has_lost_a_member(shop):
     site, (second, first) = _ready(shop), shop.team.complete_sets("db")[:2]
     _change(site, interval="24h")
     _lose(shop, second[:1])
@@ -116,7 +120,8 @@ def _with_independent_volumes(shop, count):
     return site, back_up
 
 
-def independent_volumes_do_not_go_back_past_a_lost_backup(shop):
+@pytest.mark.sweep
+def test_independent_volumes_do_not_go_back_past_a_lost_backup(shop):
     site, back_up = _with_independent_volumes(shop, 2)
     as_of = f"--as-of={site.clock.now():%FT%TZ}"
     back_up("new")
@@ -128,7 +133,8 @@ def independent_volumes_do_not_go_back_past_a_lost_backup(shop):
     assert _contents(site) == ["new", "new"]
 
 
-def independent_results_share_a_status_write_unless_the_bank_is_lost(shop):
+@pytest.mark.sweep
+def test_independent_results_share_a_status_write_unless_the_bank_is_lost(shop):
     site, back_up = _with_independent_volumes(shop, 16)
     back_up("new")
     site.job_seconds = 10 * MINUTE
@@ -144,7 +150,7 @@ def independent_results_share_a_status_write_unless_the_bank_is_lost(shop):
     assert [each.state for each in site.standby.status.volumes].count("Current") == 1
 
 
-def a_loss_after_the_plan_is_noticed_before_the_lease(shop):
+def test_a_loss_after_the_plan_is_noticed_before_the_lease(shop):
     site = _ready(shop)
     _change(site, interval="24h")
     second, usual = [*shop.team.complete_sets("db")[0]], site.on_tick
@@ -161,7 +167,7 @@ def a_loss_after_the_plan_is_noticed_before_the_lease(shop):
     assert not second and _contents(site) == _data("second")
 
 
-def damage_that_no_check_has_found_protects_the_run(shop):
+def test_damage_that_no_check_has_found_protects_the_run(shop):
     site, store = _ready(shop), shop.site.stores["cinderbank"]
     as_of, damaged = _as_of_first(shop), shop.team.complete_sets("db")[0][0].id
     store.delete_many([key for key in store.objects if f"/chunks/{damaged}/" in key])
@@ -169,7 +175,7 @@ def damage_that_no_check_has_found_protects_the_run(shop):
     assert _contents(site) == _data("second")
 
 
-def a_half_updated_standby_keeps_all_that_the_bank_has_lost(shop):
+def test_a_half_updated_standby_keeps_all_that_the_bank_has_lost(shop):
     site = _ready(shop)
     _half_updated(shop, site)
     for run in shop.team.complete_sets("db")[:2]:
@@ -183,7 +189,8 @@ def a_half_updated_standby_keeps_all_that_the_bank_has_lost(shop):
     _synced(site, "fourth")
 
 
-def a_recreated_standby_does_not_adopt_volumes_that_are_ahead(shop):
+@pytest.mark.sweep
+def test_a_recreated_standby_does_not_adopt_volumes_that_are_ahead(shop):
     site = _ready(shop)
     volumes = site.volumes()
     _lose(shop, shop.team.complete_sets("db")[0])
@@ -192,7 +199,7 @@ def a_recreated_standby_does_not_adopt_volumes_that_are_ahead(shop):
     assert _contents(site) == _data("first") and [each.content for each in volumes] == _data("second")
 
 
-def recreated_pvcs_are_followed_only_after_a_confirmation(shop):
+def test_recreated_pvcs_are_followed_only_after_a_confirmation(shop):
     site = _ready(shop)
 
     def restore_new_volumes():
@@ -246,14 +253,14 @@ def _require_snapshot_until_taken(site):
     site.on_tick = check
 
 
-def a_snapshot_stays_until_the_volume_is_taken(shop):
+def test_a_snapshot_stays_until_the_volume_is_taken(shop):
     site = _ready(shop, "Ceph")
     site.cloud.delete_seconds = 30
     _require_snapshot_until_taken(site)
     _gives(site, "first", _as_of_first(shop))
 
 
-def a_clone_is_taken_whenever_cinder_saves_it_again(shop):
+def test_a_clone_is_taken_whenever_cinder_saves_it_again(shop):
     site = _ready(shop, "Ceph")
     _half_updated(shop, site)
     site.lose_the_bank()
@@ -264,7 +271,7 @@ def a_clone_is_taken_whenever_cinder_saves_it_again(shop):
         in_fork(partial(_gives, site, "second", AS_IS))
 
 
-def after_a_driver_restart_the_data_can_be_taken_without_the_bank(shop):
+def test_after_a_driver_restart_the_data_can_be_taken_without_the_bank(shop):
     site = _ready(shop)
 
     def check():
@@ -286,7 +293,7 @@ def after_a_driver_restart_the_data_can_be_taken_without_the_bank(shop):
     check()
 
 
-def a_volume_is_never_extended_while_it_has_a_snapshot(shop):
+def test_a_volume_is_never_extended_while_it_has_a_snapshot(shop):
     site = _ready(shop)
     size_gib = shop.disks[0].volume.size_gib + 1
 
@@ -317,7 +324,8 @@ def a_volume_is_never_extended_while_it_has_a_snapshot(shop):
     in_an_update()
 
 
-def killed_at_every_step_of_an_extension_that_loses_the_bank(shop):
+@pytest.mark.nightly
+def test_killed_at_every_step_of_an_extension_that_loses_the_bank(shop):
     site = _ready(shop)
     shop.disks[0].volume.size_gib += 1
 
@@ -330,7 +338,7 @@ def killed_at_every_step_of_an_extension_that_loses_the_bank(shop):
     _killed_in_update(shop, site, then)
 
 
-def two_days_behind_it_names_the_volume_that_the_runs_lack(shop):
+def test_two_days_behind_it_names_the_volume_that_the_runs_lack(shop):
     site = _ready(shop)
     shop.fail_jobs(lambda request: getattr(request, "source", None) and request.source.id == shop.disks[1].volume.id)
     shop.site.run(2 * DAY, may_doze=True)
@@ -345,7 +353,7 @@ def two_days_behind_it_names_the_volume_that_the_runs_lack(shop):
     assert site.reason() == "StandbyLagging" and message in site.standby.condition("Ready").message
 
 
-def the_plan_shows_only_the_changes_as_the_transfer(shop):
+def test_the_plan_shows_only_the_changes_as_the_transfer(shop):
     site = _ready(shop)
     _change(site, interval="24h")
 
@@ -359,7 +367,7 @@ def the_plan_shows_only_the_changes_as_the_transfer(shop):
     assert transfers() == [0, 0]
 
 
-def the_commands_describe_the_lag_the_updates_and_the_handover(shop):
+def test_the_commands_describe_the_lag_the_updates_and_the_handover(shop):
     site = _ready(shop)
     assert re.search(r"^Lag: +\d+ ?[hm]", site.runs("describe", "standby/site-a").out, re.MULTILINE)
     assert "team/wal" in site.runs("get", "restores").out

@@ -1,4 +1,4 @@
-"""Scenes in which the namespace `team` is suspended, beside `shop`, which is not."""
+"""Scenarios in which the namespace `team` is suspended, beside `shop`, which is not."""
 
 import json
 
@@ -9,15 +9,16 @@ from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.paths import kind_path, namespace_path
-from tests.life import cluster_commands
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_commands import BANK, PARENT, POLICY
-from tests.life.cluster_ui import _lists
-from tests.life.isolation_cases import OWN_BANK
-from tests.life.overview_commands import _states
-from tests.life.protection import IN_OWN_BANK, OF_THE_DATABASE, _add_own_bank, _counts
+from tests.simulation.scenarios import test_cluster_bank_commands
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_cluster_bank_commands import BANK, PARENT, POLICY
+from tests.simulation.scenarios.test_cluster_bank_ui_and_metrics import _lists
+from tests.simulation.support.isolation_cases import OWN_BANK
+from tests.simulation.scenarios.test_pvc_overview import _states
+from tests.simulation.scenarios.test_protection_status import IN_OWN_BANK, OF_THE_DATABASE, _add_own_bank, _counts
+import pytest
 
-prepare = cluster_commands.prepare
+prepare = test_cluster_bank_commands.prepare
 
 
 def _backups(site, namespace="team"):
@@ -51,7 +52,7 @@ def _refuse(site, verb, refused_path, error):
 
 def _with_a_plain_bank(site):
     """Leave the policy `own`, and an operator without the permissions for ClusterBackupBanks."""
-    cluster_commands._start_afresh(site)
+    test_cluster_bank_commands._start_afresh(site)
     _refuse(site, "list_all", kind_path(PARENT, None), Forbidden("no", status_code=403))
     _add_own_bank(site)
     site.create(POLICY, "team", "own", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "@daily", "trigger": "1"})
@@ -59,7 +60,7 @@ def _with_a_plain_bank(site):
     assert len(_backups(site)) == 1
 
 
-def no_policy_runs_until_the_namespace_is_resumed(site):
+def test_no_policy_runs_until_the_namespace_is_resumed(site):
     site.edit(PARENT, "", policy={"rpo": "3h", "schedule": "0 */2 * * *"})
     _add_own_bank(site)
     site.create(POLICY, "team", "own", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "@hourly"})
@@ -84,7 +85,7 @@ def no_policy_runs_until_the_namespace_is_resumed(site):
     assert _counts(site)["protected"] == 2 and not _gauge(site, "missed_runs", "own")
 
 
-def an_attached_volume_is_a_problem(site):
+def test_an_attached_volume_is_a_problem(site):
     site.admin("suspend -A")
     site.volume("team", "data").status = "in-use"
     site.run(2.5 * MINUTE)
@@ -96,11 +97,11 @@ def an_attached_volume_is_a_problem(site):
     site.run(2.5 * MINUTE)
     assert not site.admin("get -A --problems").out
     assert site.reason(PARENT, "", condition="Protected") == "NamespaceSuspended"
-    with cluster_commands._store(site):
+    with test_cluster_bank_commands._store(site):
         assert "suspended namespaces: shop, team" in site.admin("init --cluster --now", 1).text
 
 
-def the_switch_applies_to_the_very_next_run(site):
+def test_the_switch_applies_to_the_very_next_run(site):
     before = _backups(site)
     _annotate(site, "site-a")
     site.edit(POLICY, "team", trigger="while suspended")
@@ -112,7 +113,7 @@ def the_switch_applies_to_the_very_next_run(site):
     assert len(_backups(site) - before) == 1
 
 
-def the_switch_of_another_site_has_no_effect(site):
+def test_the_switch_of_another_site_has_no_effect(site):
     site.create(BANK, "team", "own", OWN_BANK | {"site": "site-b"})
     assert "--site site-a" in site.admin("suspend --site site-b", 64).text
     _annotate(site, "site-b")
@@ -121,7 +122,7 @@ def the_switch_of_another_site_has_no_effect(site):
     assert "has suspended no policy" in site.team("doctor", 1).out
 
 
-def a_dry_run_changes_nothing(site):
+def test_a_dry_run_changes_nothing(site):
     cluster = Cluster(*connect_as_user(None, None))
     suspend_backups(cluster, "site-a", dry_run=True)
     assert suspended_site(cluster) is None
@@ -131,7 +132,7 @@ def a_dry_run_changes_nothing(site):
     assert "ask an administrator" in site.team("resume -n shop", 66).text
 
 
-def a_namespace_with_its_own_bank_is_suspended_too(site):
+def test_a_namespace_with_its_own_bank_is_suspended_too(site):
     _with_a_plain_bank(site)
     site.admin("suspend")
     site.edit(POLICY, "team", "own", trigger="2")
@@ -145,7 +146,7 @@ def a_namespace_with_its_own_bank_is_suspended_too(site):
     assert "attached: team/unselected" in site.admin("describe policy/own").out
 
 
-def backups_continue_if_the_operator_may_not_read_the_switch(site):
+def test_backups_continue_if_the_operator_may_not_read_the_switch(site):
     _with_a_plain_bank(site)
     _refuse(site, "get", namespace_path("team"), Forbidden("no", status_code=403))
     assert "not confirmed that for policy/own" in site.admin("suspend", 75).text
@@ -154,7 +155,7 @@ def backups_continue_if_the_operator_may_not_read_the_switch(site):
     assert len(_backups(site)) == 2 and not _gauge(site, "namespace_suspended", "own")
 
 
-def no_run_starts_while_the_switch_is_unknown(site):
+def test_no_run_starts_while_the_switch_is_unknown(site):
     _with_a_plain_bank(site)
     _refuse(site, "get", namespace_path("team"), Unavailable("no answer"))
     site.edit(POLICY, "team", "own", trigger="2")
@@ -162,7 +163,7 @@ def no_run_starts_while_the_switch_is_unknown(site):
     assert len(_backups(site)) == 1 and not _gauge(site, "ready", "own")
 
 
-def a_site_whose_cloud_is_down_can_be_suspended(site):
+def test_a_site_whose_cloud_is_down_can_be_suspended(site):
     site.faults.lasting["volumes"] = lambda: Unavailable("no answer", reason="CloudUnavailable")
     site.run(2 * MINUTE)
     site.admin("suspend")
@@ -170,7 +171,8 @@ def a_site_whose_cloud_is_down_can_be_suspended(site):
     assert site.reason(POLICY, "team") == site.reason(PARENT, "") == "CloudUnavailable"
 
 
-def retention_and_drills_rest(site):
+@pytest.mark.sweep
+def test_retention_and_drills_rest(site):
     site.back_up_all()
     site.admin("suspend")
     before = _backups(site)
@@ -180,7 +182,8 @@ def retention_and_drills_rest(site):
     assert {each["metadata"]["namespace"] for each in site.all("VolumeRestore")} == {"shop"}
 
 
-def a_failed_backup_is_neither_retried_nor_alerted(site):
+@pytest.mark.sweep
+def test_a_failed_backup_is_neither_retried_nor_alerted(site):
     site.jobs["transfer"].failure_of = lambda request: JobFailed("DataCorrupt", "broken", retryable=False)
     site.back_up_all()
     assert _gauge(site, "backups_failing")
@@ -189,7 +192,8 @@ def a_failed_backup_is_neither_retried_nor_alerted(site):
     assert len(_backups(site)) == 2 < len(_backups(site, "shop")) and not _gauge(site, "backups_failing")
 
 
-def a_large_run_is_not_cut_short(site):
+@pytest.mark.sweep
+def test_a_large_run_is_not_cut_short(site):
     for number in range(24):
         site.add_pvc("team", f"part-{number}")
     site.run(MINUTE)

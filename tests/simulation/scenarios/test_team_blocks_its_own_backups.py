@@ -1,10 +1,11 @@
-"""Scenes in which a team blocks its own running backups, which hold all the free quota, by changing its BackupBank."""
+"""Scenarios in which a team blocks its own running backups, which hold all the free quota, by changing its BackupBank."""
 
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
-from tests.life.clock import MINUTE
-from tests.life.isolation_cases import OWN_BANK
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.isolation_cases import OWN_BANK
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 BANK, BACKUP = "BackupBank", "VolumeBackup"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}}
@@ -34,33 +35,36 @@ def _the_other_team_gets_its_backup(site):
     assert len(site.cloud.volumes) == 2 and not site.cloud.snapshots
 
 
-def the_team_replaces_its_bank(site):
+def test_the_team_replaces_its_bank(site):
     site.kube.remove(PATH)
     site.create(BANK, "team", "cluster", OWN_BANK)
     _the_other_team_gets_its_backup(site)
 
 
-def the_team_holds_its_deleted_bank(site):
+@pytest.mark.sweep
+def test_the_team_holds_its_deleted_bank(site):
     site.kube.merge_patch(PATH, {"metadata": {"finalizers": ["example.org/hold"]}})
     site.kube.remove(PATH)
     _the_other_team_gets_its_backup(site)
 
 
-def the_team_blocks_a_drill(site):
+@pytest.mark.sweep
+def test_the_team_blocks_a_drill(site):
     site.run(MINUTE)
     site.create("VolumeRestore", "team", "drill", {"source": {"backupRef": {"name": "blocked"}}, "drill": True})
     while len(site.cloud.volumes) < 3:
         site.run(0.05)
-    the_team_replaces_its_bank(site)
+    test_the_team_replaces_its_bank(site)
 
 
-def a_bank_that_is_repaired_costs_no_backup(site):
+def test_a_bank_that_is_repaired_costs_no_backup(site):
     site.kube.remove(PATH)
     site.run(5 * MINUTE)
     assert _phase(site, "team", "blocked") == "Completed", site.reason(BACKUP, "team", "blocked")
 
 
-def an_outage_of_the_store_keeps_the_usual_limit(site):
+@pytest.mark.sweep
+def test_an_outage_of_the_store_keeps_the_usual_limit(site):
     def away(*arguments):
         raise Unavailable("the store is away", reason="BankUnavailable")
 

@@ -1,4 +1,4 @@
-"""Scenes in which a team tries to destroy more than its own backups in the main bank."""
+"""Scenarios in which a team tries to destroy more than its own backups in the main bank."""
 
 from functools import partial
 
@@ -8,11 +8,12 @@ from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.lineage import HOME_BANK_TAG
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.cluster_bank import BACKUP, BANK, PARENT, POLICY, RESTORE
-from tests.life.forks import in_fork
-from tests.life.isolation_cases import CLUSTER_CLOUD
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.scenarios.test_cluster_bank import BACKUP, BANK, PARENT, POLICY, RESTORE
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.isolation_cases import CLUSTER_CLOUD
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 SELECTED = {"matchExpressions": [{"key": "backup", "operator": "NotIn", "values": ["off"]}]}
 OF_DATA = {"source": {"persistentVolumeClaim": {"name": "data"}}}
@@ -117,13 +118,14 @@ def _in_forks(check, *variants):
             raise AssertionError(f"{getattr(each, '__name__', each)}: {error}") from None
 
 
-def a_team_deletes_its_backup_but_not_the_copy(site):
+def test_a_team_deletes_its_backup_but_not_the_copy(site):
     _delete(site)
     _adopt_and_delete(site, site.first)
     assert (_stored(site), _stored(site, "offsite")) == (set(), {site.first})
 
 
-def a_copy_stays_a_copy_when_nothing_copies_any_more(site):
+@pytest.mark.sweep
+def test_a_copy_stays_a_copy_when_nothing_copies_any_more(site):
     old = _back_up_as_version_0_5(site, "old")
     site.edit(PARENT, "", bank={"copyTo": None})
     site.run(MINUTE)
@@ -133,7 +135,8 @@ def a_copy_stays_a_copy_when_nothing_copies_any_more(site):
     assert _stored(site, "offsite") == {old, site.first}
 
 
-def a_copy_of_version_0_5_stays_in_a_bank_with_a_policy(site):
+@pytest.mark.sweep
+def test_a_copy_of_version_0_5_stays_in_a_bank_with_a_policy(site):
     old = _back_up_as_version_0_5(site, "old")
     site.edit(PARENT, "", "offsite", policy={"schedule": "@yearly"})
     _delete(site, "old")
@@ -141,7 +144,8 @@ def a_copy_of_version_0_5_stays_in_a_bank_with_a_policy(site):
     assert old in _stored(site, "offsite") and old not in _stored(site)
 
 
-def a_forged_tag_does_not_make_a_copy_deletable(site):
+@pytest.mark.sweep
+def test_a_forged_tag_does_not_make_a_copy_deletable(site):
     forged = _back_up(site, "forged", tags={HOME_BANK_TAG: "offsite/"})
     site.run(5 * MINUTE)
     _delete(site, "forged")
@@ -149,7 +153,8 @@ def a_forged_tag_does_not_make_a_copy_deletable(site):
     assert forged in _stored(site, "offsite")
 
 
-def a_team_still_deletes_the_originals_that_it_adopts(site):
+@pytest.mark.sweep
+def test_a_team_still_deletes_the_originals_that_it_adopts(site):
     direct = _back_up(site, "direct", **OFFSITE)
     old = _back_up_as_version_0_5(site, "old")
     for backup_id, bank in ((direct, "offsite"), (old, "cluster"), (site.first, "cluster")):
@@ -157,7 +162,8 @@ def a_team_still_deletes_the_originals_that_it_adopts(site):
     assert not _stored(site) and direct not in _stored(site, "offsite")
 
 
-def retention_does_not_delete_copies(site):
+@pytest.mark.sweep
+def test_retention_does_not_delete_copies(site):
     selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
     site.create(POLICY, "team", "db", {"schedule": "@hourly", "selector": selector})
     site.run(3 * HOUR, may_doze=True)
@@ -176,7 +182,8 @@ def retention_does_not_delete_copies(site):
     assert site.reason(POLICY, "team", "db", "RetentionApplied") == "NotOwner"
 
 
-def the_cli_refuses_to_delete_a_copy(site):
+@pytest.mark.sweep
+def test_the_cli_refuses_to_delete_a_copy(site):
     def assert_refused(says):
         done = site.command("delete", site.first, "--bank", "offsite", "--yes")
         assert done.code and says in done.text, done.text
@@ -190,7 +197,8 @@ def the_cli_refuses_to_delete_a_copy(site):
     assert _stored(site, "offsite") == {site.first}
 
 
-def the_cli_reports_a_dropped_deletion(site):
+@pytest.mark.sweep
+def test_the_cli_reports_a_dropped_deletion(site):
     def check(is_busy):
         if is_busy:
             _keep_banks_busy(site)
@@ -237,16 +245,17 @@ def _delete_during_a_freeze(site):
     _be_down(site)
 
 
-def a_deselected_namespace_with_running_work_deletes_nothing(site):
+def test_a_deselected_namespace_with_running_work_deletes_nothing(site):
     _keep_banks_busy(site)
     _assert_dropped(site, _select_by_label, _delete_in_sight)
 
 
-def a_deletion_is_dropped_if_the_operator_missed_the_deselection(site):
+def test_a_deletion_is_dropped_if_the_operator_missed_the_deselection(site):
     _assert_dropped(site, _select_by_selector, _delete_during_downtime)
 
 
-def every_way_to_postpone_a_deletion_fails(site):
+@pytest.mark.sweep
+def test_every_way_to_postpone_a_deletion_fails(site):
     def hold_backup():
         _set_finalizer(site, BACKUP, "first", is_set=True)
 
@@ -266,7 +275,8 @@ def every_way_to_postpone_a_deletion_fails(site):
     _in_forks(check, *variants)
 
 
-def a_hold_does_not_postpone_a_deletion(site):
+@pytest.mark.sweep
+def test_a_hold_does_not_postpone_a_deletion(site):
     _keep_banks_busy(site)
     site.edit(BACKUP, "team", "first", hold=True)
     _arm(site)
@@ -280,7 +290,8 @@ def a_hold_does_not_postpone_a_deletion(site):
     assert site.get(BACKUP, "team", "first") is None and _stored(site) == {site.first}
 
 
-def downtime_or_an_edit_drops_no_deletion_of_a_selected_namespace(site):
+@pytest.mark.sweep
+def test_downtime_or_an_edit_drops_no_deletion_of_a_selected_namespace(site):
     def restart_and_trigger():
         _delete_during_downtime(site)
         site.edit(PARENT, "", policy={"rpo": "400h"})
@@ -299,12 +310,14 @@ def downtime_or_an_edit_drops_no_deletion_of_a_selected_namespace(site):
     _in_forks(check, restart_and_trigger, relabel)
 
 
-def copies_expire_only_while_both_banks_select_the_namespace(site):
+@pytest.mark.sweep
+def test_copies_expire_only_while_both_banks_select_the_namespace(site):
     _keep_banks_busy(site)
     _check_that_only_selected_days_count(site)
 
 
-def copies_stay_for_a_week_after_the_namespace_has_returned(site):
+@pytest.mark.sweep
+def test_copies_stay_for_a_week_after_the_namespace_has_returned(site):
     _check_that_only_selected_days_count(site)
 
 
@@ -328,7 +341,8 @@ def _check_that_only_selected_days_count(site):
     _in_forks(check, "cluster", "offsite")
 
 
-def a_team_cannot_turn_the_expiry_of_copies_on_again(site):
+@pytest.mark.sweep
+def test_a_team_cannot_turn_the_expiry_of_copies_on_again(site):
     """The administrator has changed copyTo. The team changes it back, and undoes that while the operator opens the banks."""
     _delete(site)
     site.edit(PARENT, "", bank={"copyTo": {"name": "third"}})
@@ -355,7 +369,7 @@ def a_team_cannot_turn_the_expiry_of_copies_on_again(site):
     assert site.kube.get is get_and_revert and _stored(site, "offsite") == {site.first}
 
 
-def a_deselected_namespace_gets_no_garbage_collection(site):
+def test_a_deselected_namespace_gets_no_garbage_collection(site):
     def collections():
         return {key.name for key in site.jobs[GC.name].running}
 
@@ -376,7 +390,8 @@ def a_deselected_namespace_gets_no_garbage_collection(site):
     assert collections() == {"cluster"}
 
 
-def retention_works_after_a_failover_and_a_failback(site):
+@pytest.mark.sweep
+def test_retention_works_after_a_failover_and_a_failback(site):
     def move_to(name, from_site):
         site.new_cluster()
         site.add_namespace("team")

@@ -1,4 +1,4 @@
-"""Scenes in which a team with the role `edit` reads files of its backups through a temporary Pod.
+"""Scenarios in which a team with the role `edit` reads files of its backups through a temporary Pod.
 
 The content of a simulated volume is one text. Its Pod sees it as /report and /docs/copy, through the real find and tar.
 """
@@ -21,12 +21,13 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.ports.jobs import RestoreTransfer
 from tests.fakes.exec_server import serving_exec
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.control_plane import CLASSES, PODS, SELECTED_NODE, STATEFUL_SETS, name_of
-from tests.life.forks import in_fork
-from tests.life.job_controllers import JOBS, PlaneWithJobs
-from tests.life.messages import mentions
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.control_plane import CLASSES, PODS, SELECTED_NODE, STATEFUL_SETS, name_of
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.job_controllers import JOBS, PlaneWithJobs
+from tests.simulation.support.messages import mentions
+from tests.simulation.support.shared_cluster import SharedCluster
+import pytest
 
 IMAGE = "registry.example.org/cinderbank:1"
 RESTORES = kind_path("VolumeRestore", "team")
@@ -173,7 +174,7 @@ def _replace_workload(site, collection=None, body=None):
     site.before = site.inventory()
 
 
-def a_team_gets_yesterdays_file_and_directory_as_the_user_of_its_workload(site):
+def test_a_team_gets_yesterdays_file_and_directory_as_the_user_of_its_workload(site):
     target = site.folder / "found"
     done = site.runs(f"files get --pvc data /report /docs --as-of 2h --to {target}")
     assert [(target / each).read_text() for each in ("report", "docs/copy")] == ["yesterday"] * 2
@@ -190,7 +191,8 @@ def a_team_gets_yesterdays_file_and_directory_as_the_user_of_its_workload(site):
     assert not [body for kind, body in site.created if kind == "events" and body.get("reason") == "NotOwner"]
 
 
-def a_listing_and_an_archive_are_as_from_the_bank(site):
+@pytest.mark.sweep
+def test_a_listing_and_an_archive_are_as_from_the_bank(site):
     listed = json.loads(site.runs("files list --pvc data / /docs -o json").out)
     assert [(each["path"], each["type"]) for each in listed["files"]] == [
         ("/docs", "folder"),
@@ -203,7 +205,7 @@ def a_listing_and_an_archive_are_as_from_the_bank(site):
     assert "FileNotFound" in site.runs("files list --pvc data /none", 65).text
 
 
-def guestfish_without_the_credentials_changes_nothing_and_any_name_of_a_backup_works(site):
+def test_guestfish_without_the_credentials_changes_nothing_and_any_name_of_a_backup_works(site):
     shutil.copy("/bin/false", site.folder / "guestfish")
     os.environ["PATH"] = f"{site.folder}:{os.environ['PATH']}"
     backups = [raw for raw in site.all("VolumeBackup") if raw["status"]["persistentVolumeClaim"]["name"] == "data"]
@@ -215,7 +217,7 @@ def guestfish_without_the_credentials_changes_nothing_and_any_name_of_a_backup_w
     (site.folder / "guestfish").unlink()
 
 
-def root_reads_where_the_namespace_allows_it(site):
+def test_root_reads_where_the_namespace_allows_it(site):
     site.is_restricted = False
     assert site.fetch() == "today"
     assert _identity(site)[0] == 0
@@ -224,7 +226,8 @@ def root_reads_where_the_namespace_allows_it(site):
     assert (_identity(site), site.pod_spec["containers"][0]["image"]) == ((33, 33, [2000]), "debian:13")
 
 
-def the_user_comes_from_a_stopped_workload_or_from_the_runtime(site):
+@pytest.mark.sweep
+def test_the_user_comes_from_a_stopped_workload_or_from_the_runtime(site):
     stopped = {"spec": {"replicas": 0, "template": {"spec": WORKLOAD}, "volumeClaimTemplates": []}}
     reported = {"name": "db", "user": {"linux": {"uid": 26, "gid": 27, "supplementalGroups": [27, 103]}}}
     site.kube.merge_patch(f"{PODS}/db", {"status": {"containerStatuses": [reported]}})
@@ -235,7 +238,8 @@ def the_user_comes_from_a_stopped_workload_or_from_the_runtime(site):
     assert _identity(site) == (999, 998, [2000])
 
 
-def the_files_of_a_deleted_pvc_come_back_in_the_zone_of_a_node(site):
+@pytest.mark.sweep
+def test_the_files_of_a_deleted_pvc_come_back_in_the_zone_of_a_node(site):
     site.kube.merge_patch(f"{CLASSES}/fast", {"volumeBindingMode": "WaitForFirstConsumer"})
     _replace_workload(site)
     site.kube.remove(pvc_path("team", "data"))
@@ -258,7 +262,8 @@ def the_files_of_a_deleted_pvc_come_back_in_the_zone_of_a_node(site):
     assert (nodes, _identity(site)) == (["node-1"], (65532, 65532, []))
 
 
-def the_advice_for_a_recreated_pvc_fits_the_command_and_leads_to_its_old_files(site):
+@pytest.mark.sweep
+def test_the_advice_for_a_recreated_pvc_fits_the_command_and_leads_to_its_old_files(site):
     old_volume = site.volume("team", "data").id
     _replace_workload(site)
     site.kube.remove(pvc_path("team", "data"))
@@ -275,7 +280,7 @@ def the_advice_for_a_recreated_pvc_fits_the_command_and_leads_to_its_old_files(s
     assert site.fetch(old_volume) == "today"
 
 
-def what_cannot_work_is_refused_before_anything_is_created(site):
+def test_what_cannot_work_is_refused_before_anything_is_created(site):
     assert mentions(site.runs("files list --pvc raw", 65).text, "FileSystemUnknown", "Block")
     assert "NoBackupFits" in site.runs("files list --pvc none", 65).text
     assert "restricted" in site.runs(f"{GET} --user 0", 66).text
@@ -288,7 +293,7 @@ def what_cannot_work_is_refused_before_anything_is_created(site):
     assert not {kind for kind, _ in site.created} & {"jobs", "pods", "persistentvolumeclaims", "volumerestores"}
 
 
-def a_wrong_image_is_reported_before_the_restore_has_ended(site):
+def test_a_wrong_image_is_reported_before_the_restore_has_ended(site):
     _replace_workload(site)
     site.slow_down_restores(HOUR)
     site.plane.private_images.add(IMAGE)
@@ -298,7 +303,8 @@ def a_wrong_image_is_reported_before_the_restore_has_ended(site):
     assert not any(kind == "persistentvolumes" for kind, _ in site.created)
 
 
-def a_failed_restore_and_an_evicted_pod_end_the_command(site):
+@pytest.mark.sweep
+def test_a_failed_restore_and_an_evicted_pod_end_the_command(site):
     for jobs in site.jobs.values():
         jobs.failure_of = lambda request: JobFailed("DataCorrupt", "a chunk is damaged", False)
     assert "a chunk is damaged" in site.runs(GET, 65).text
@@ -314,7 +320,8 @@ def a_failed_restore_and_an_evicted_pod_end_the_command(site):
     assert "TemporaryPodFailed" in site.runs(GET, 65).text
 
 
-def an_empty_volume_of_another_provisioner_is_not_read(site):
+@pytest.mark.sweep
+def test_an_empty_volume_of_another_provisioner_is_not_read(site):
     provision = site.plane._provision
     site.plane._provision = lambda path, claim: provision(
         path, claim | {"spec": {name: value for name, value in claim["spec"].items() if name != "dataSourceRef"}}
@@ -322,14 +329,15 @@ def an_empty_volume_of_another_provisioner_is_not_read(site):
     assert "instead of the restored one" in site.runs("files list --pvc data", 65).text
 
 
-def a_restore_may_take_longer_than_the_deadline(site):
+@pytest.mark.sweep
+def test_a_restore_may_take_longer_than_the_deadline(site):
     site.slow_down_restores(25 * MINUTE)
     began = site.clock.seconds
     assert site.fetch() == "today"
     assert site.clock.seconds - began > manifests.DEADLINE_SECONDS
 
 
-def a_killed_command_leaves_nothing_and_its_pvc_is_neither_backed_up_nor_counted(site):
+def test_a_killed_command_leaves_nothing_and_its_pvc_is_neither_backed_up_nor_counted(site):
     site.kill_when(lambda: any(plural == "persistentvolumes" for plural, _ in site.created))
     site.run(MINUTE)
     assert len(site.plane.mounted) == 2
@@ -355,7 +363,8 @@ def a_killed_command_leaves_nothing_and_its_pvc_is_neither_backed_up_nor_counted
     assert site.inventory() == site.before
 
 
-def a_kill_at_any_stage_leaves_nothing_half_an_hour_later(site):
+@pytest.mark.sweep
+def test_a_kill_at_any_stage_leaves_nothing_half_an_hour_later(site):
     def is_killed_at(requests):
         done = site.runs("files list --pvc data", requests=requests)
         site.run(HOUR / 2, may_doze=True)

@@ -1,4 +1,4 @@
-"""Scenes for docs/reference/security.md: whatever a team writes, it reaches only its own PVCs and backups."""
+"""Scenarios for docs/reference/security.md: whatever a team writes, it reaches only its own PVCs and backups."""
 
 from functools import partial
 
@@ -7,10 +7,10 @@ from cinderbank.errors import Conflict
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.mappings import deep_merge
-from tests.life import isolation_cases
-from tests.life.control_plane import PODS
-from tests.life.forks import in_fork
-from tests.life.isolation_cases import (
+from tests.simulation.support import isolation_cases
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.isolation_cases import (
     BACKUP,
     BANK,
     CHECK,
@@ -25,7 +25,10 @@ from tests.life.isolation_cases import (
     policy_of,
     to_pvc,
 )
-from tests.life.isolation_site import CANARY, TwoTeams
+from tests.simulation.support.isolation_site import CANARY, TwoTeams
+import pytest
+
+pytestmark = pytest.mark.timeout(1800)
 
 prepare = TwoTeams
 NOT_ALLOWED, OVER_QUOTA = "NotAllowedForTeams", "NamespaceQuotaExceeded"
@@ -100,7 +103,8 @@ def _foreign_values(site):
     }
 
 
-def every_text_field_gets_foreign_values(site):
+@pytest.mark.sweep
+def test_every_text_field_gets_foreign_values(site):
     """Each value has a simulation of its own, in which all other values must stay secret."""
     values, child = _foreign_values(site), site.get(BANK, "team")["spec"]
     assert {it for each in isolation_cases.TARGETS_BY_FIELD.values() for it in each} <= values.keys()
@@ -127,7 +131,8 @@ def every_text_field_gets_foreign_values(site):
     _in_forks(check, values)
 
 
-def every_other_field_is_set_beside_a_foreign_source(site):
+@pytest.mark.sweep
+def test_every_other_field_is_set_beside_a_foreign_source(site):
     volume, backup = site.foreign["volume"], site.foreign["backup"]
     bases = {
         BANK: site.get(BANK, "shop")["spec"],
@@ -148,7 +153,8 @@ def every_other_field_is_set_beside_a_foreign_source(site):
     site.assert_isolated(volume, backup, "shop")
 
 
-def every_label_and_annotation_gets_foreign_values(site):
+@pytest.mark.sweep
+def test_every_label_and_annotation_gets_foreign_values(site):
     keys = isolation_cases.metadata_keys()
     assert {"cinderbank.io/cluster-bank", "cinderbank.io/standby-owner", "pv.kubernetes.io/bind-completed"} <= {*keys}
 
@@ -169,7 +175,8 @@ def every_label_and_annotation_gets_foreign_values(site):
     _in_forks(check, ["volume", "running backup", "uid", "namespace"])
 
 
-def copies_of_the_other_teams_objects_reach_nothing(site):
+@pytest.mark.sweep
+def test_copies_of_the_other_teams_objects_reach_nothing(site):
     """Here the labels, annotations, owner references and finalizers have their real values and combinations."""
     originals = [it for it in site.all(*isolation_cases.SCHEMAS) if it["metadata"]["namespace"] == "shop"]
     known = []
@@ -187,7 +194,7 @@ def copies_of_the_other_teams_objects_reach_nothing(site):
     site.assert_isolated(known)
 
 
-def a_foreign_volume_looks_like_one_that_does_not_exist(site):
+def test_a_foreign_volume_looks_like_one_that_does_not_exist(site):
     messages = set()
     for volume in (site.foreign["volume"], site.cloud.new_id("volume")):
         failed = site.complete(BACKUP, volume, {"source": {"volumeID": volume}}, phase="Failed")
@@ -196,7 +203,8 @@ def a_foreign_volume_looks_like_one_that_does_not_exist(site):
     site.assert_isolated(site.foreign["volume"])
 
 
-def a_pvc_that_names_a_foreign_persistent_volume_gets_nothing(site):
+@pytest.mark.sweep
+def test_a_pvc_that_names_a_foreign_persistent_volume_gets_nothing(site):
     def check(variant):
         name, phase = variant
         site.add_pvc("team", "spare", labels={"app": "db"}, volumeName=name)
@@ -216,7 +224,7 @@ def a_pvc_that_names_a_foreign_persistent_volume_gets_nothing(site):
     _in_forks(check, [*((name, "Pending") for name in names), (site.pv_name("shop"), "Bound")])
 
 
-def forged_children_get_no_credentials(site):
+def test_forged_children_get_no_credentials(site):
     genuine = site.get(BANK, "team")["spec"]
     _prevent_repairs(site)
 
@@ -239,7 +247,7 @@ def forged_children_get_no_credentials(site):
     _in_forks(check, variants)
 
 
-def namespaces_that_are_not_served_get_no_cloud(site):
+def test_namespaces_that_are_not_served_get_no_cloud(site):
     for namespace in ("outsider", site.operator_namespace):
         site.add_pvc(namespace, "data", "theirs", {"app": "db"})
         objects = [(BACKUP, of_pvc()), (POLICY, policy_of()), (STANDBY, WARM)]
@@ -247,7 +255,8 @@ def namespaces_that_are_not_served_get_no_cloud(site):
     site.assert_isolated()
 
 
-def own_and_cluster_credentials_do_not_mix(site):
+@pytest.mark.sweep
+def test_own_and_cluster_credentials_do_not_mix(site):
     site.add_own_bank()
     volume = site.own_cloud.add_volume(site.foreign["volume"]).id
     own_bank, good = {"bankRef": {"name": "own"}}, site.get(BACKUP, "team", "good")["status"]["backupID"]
@@ -265,7 +274,8 @@ def own_and_cluster_credentials_do_not_mix(site):
     site.assert_isolated(volume)
 
 
-def a_standby_of_an_own_bank_cannot_switch_to_the_clusters_cloud(site):
+@pytest.mark.sweep
+def test_a_standby_of_an_own_bank_cannot_switch_to_the_clusters_cloud(site):
     """By then, its status has entries from manifests that the team has written."""
     site.add_own_bank()
     own, volumes = OWN_CLOUD | {"bankRef": {"name": "own"}}, {*site.cloud.volumes}
@@ -280,7 +290,7 @@ def a_standby_of_an_own_bank_cannot_switch_to_the_clusters_cloud(site):
     site.assert_isolated(volume)
 
 
-def requests_beyond_pvcs_are_refused(site):
+def test_requests_beyond_pvcs_are_refused(site):
     targets = [{"name": "pvc-1"}, {"metadata": {"a": "b"}}, {"bootable": True}, {"volumeType": "hdd"}]
     mapped = {"mappings": {"volumeType": {"ssd": "hdd"}}}
     objects = [(RESTORE, deep_merge(to_pvc("copy"), {"target": each})) for each in targets]
@@ -295,7 +305,8 @@ def requests_beyond_pvcs_are_refused(site):
     site.assert_isolated(site.foreign["snapshot"])
 
 
-def a_volume_that_was_given_away_is_foreign(site):
+@pytest.mark.sweep
+def test_a_volume_that_was_given_away_is_foreign(site):
     def retained():
         old = site.volume("team", "data")
         site.complete(RESTORE, "rollback", _rollback(site))
@@ -334,7 +345,8 @@ def _set_quota(site, hard):
     site.kube.create(f"{namespace_path('team')}/resourcequotas", {"metadata": {"name": "a"}, "spec": {"hard": hard}})
 
 
-def each_quota_limits_restores_drills_and_standbys(site):
+@pytest.mark.sweep
+def test_each_quota_limits_restores_drills_and_standbys(site):
     def check(variant):
         hard, (kind, spec) = variant
         _set_quota(site, hard)
@@ -357,7 +369,8 @@ def each_quota_limits_restores_drills_and_standbys(site):
     _in_forks(check, variants)
 
 
-def simultaneous_restores_share_the_quota(site):
+@pytest.mark.sweep
+def test_simultaneous_restores_share_the_quota(site):
     _set_quota(site, {"requests.storage": "2Gi"})
     count = len(site.cloud.volumes)
     for number in range(4):
@@ -367,7 +380,8 @@ def simultaneous_restores_share_the_quota(site):
     site.complete(BACKUP, "needs-no-quota", of_pvc() | {"transport": "Glance"})
 
 
-def a_tiny_pvc_does_not_hide_a_large_volume_from_the_quota(site):
+@pytest.mark.sweep
+def test_a_tiny_pvc_does_not_hide_a_large_volume_from_the_quota(site):
     def large(name, gib):
         return deep_merge(to_pvc(name, mode="Reserve"), {"target": {"sizeGiB": gib}})
 
@@ -379,7 +393,7 @@ def a_tiny_pvc_does_not_hide_a_large_volume_from_the_quota(site):
     site.complete(RESTORE, "fits", to_pvc("fits"))
 
 
-def a_team_can_roll_back_with_delta_and_undo(site):
+def test_a_team_can_roll_back_with_delta_and_undo(site):
     old = site.volume("team", "data")
     old.content = "damaged"
     site.complete(RESTORE, "rollback", _rollback(site, delta=True))
@@ -390,7 +404,7 @@ def a_team_can_roll_back_with_delta_and_undo(site):
     site.assert_isolated()
 
 
-def the_snapshot_of_a_delta_restore_is_deleted_although_the_team_removes_the_finalizer(site):
+def test_the_snapshot_of_a_delta_restore_is_deleted_although_the_team_removes_the_finalizer(site):
     before = {*site.cloud.snapshots}
     site.faults.fail_next("delete_snapshot", Conflict("not now"), times=5)
     assert site.complete(RESTORE, "delta", to_pvc("delta") | {"delta": True})["status"]["deltaUsesSnapshot"]
@@ -401,7 +415,8 @@ def the_snapshot_of_a_delta_restore_is_deleted_although_the_team_removes_the_fin
     assert site.cloud.snapshots.keys() == before and site.volume("team", "delta").content == "orders"
 
 
-def a_team_can_drill_and_delete_what_it_has_restored(site):
+@pytest.mark.sweep
+def test_a_team_can_drill_and_delete_what_it_has_restored(site):
     volumes = {*site.cloud.volumes}
     for transport in ("Ceph", "Glance"):
         assert AnyKind(site.complete(RESTORE, transport.lower(), DRILL | {"transport": transport})).holds("Verified")
@@ -410,7 +425,8 @@ def a_team_can_drill_and_delete_what_it_has_restored(site):
     assert {*site.cloud.volumes} == volumes and not site.get(BACKUP, "team", "good")
 
 
-def a_team_can_fail_over_to_its_standby(site):
+@pytest.mark.sweep
+def test_a_team_can_fail_over_to_its_standby(site):
     _set_quota(site, {"requests.storage": "1Gi"})
     volume = _standby_volume(site)
     assert volume.content == "orders"
@@ -429,7 +445,7 @@ def _add_pod(site):
     site.run(10)
 
 
-def a_team_can_run_hooks_in_its_own_pods(site):
+def test_a_team_can_run_hooks_in_its_own_pods(site):
     _add_pod(site)
     site.complete(POLICY, "db", policy_of({"hooks": [isolation_cases.HOOK]}), phase=None)
     (backup,) = (it for it in site.all(BACKUP) if it["spec"].get("hooks"))

@@ -1,14 +1,15 @@
-"""Scenes of the volumes that a team has given up or restored: who may use them, and which quota they count for."""
+"""Scenarios of the volumes that a team has given up or restored: who may use them, and which quota they count for."""
 
 from functools import partial
 
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
-from tests.life.clock import MINUTE
-from tests.life.control_plane import CLASSES
-from tests.life.forks import in_fork
-from tests.life.isolation_cases import BACKUP, RESTORE, STANDBY, of_pvc, to_pvc
-from tests.life.isolation_site import TwoTeams
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import CLASSES
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.isolation_cases import BACKUP, RESTORE, STANDBY, of_pvc, to_pvc
+from tests.simulation.support.isolation_site import TwoTeams
+import pytest
 
 prepare = TwoTeams
 OVER_QUOTA = "NamespaceQuotaExceeded"
@@ -42,7 +43,7 @@ def _delete_restore(site):
     assert site.get(RESTORE, "team", "copy") is None
 
 
-def a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
+def test_a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
     volume = _restored_volume(site)
     site.kube.remove(pvc_path("team", "copy"))
     site.run(10)
@@ -53,7 +54,8 @@ def a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
     assert volume.id in site.cloud.volumes
 
 
-def a_restore_leaves_a_volume_that_is_given_away_before_it_has_its_pvc(site):
+@pytest.mark.sweep
+def test_a_restore_leaves_a_volume_that_is_given_away_before_it_has_its_pvc(site):
     create = site.kube.create
 
     def refuse_pvc(path, body):
@@ -76,13 +78,15 @@ def a_restore_leaves_a_volume_that_is_given_away_before_it_has_its_pvc(site):
     assert set(site.cloud.volumes) == volume_ids
 
 
-def a_restore_still_deletes_its_own_volume(site):
+@pytest.mark.sweep
+def test_a_restore_still_deletes_its_own_volume(site):
     volume = _restored_volume(site)
     _delete_restore(site)
     assert volume.id not in site.cloud.volumes
 
 
-def a_crash_after_deleting_the_persistent_volume_leaks_no_volume(site):
+@pytest.mark.sweep
+def test_a_crash_after_deleting_the_persistent_volume_leaks_no_volume(site):
     volume, delete = _restored_volume(site), site.kube.delete
 
     def delete_and_lose_status(path, *arguments, **options):
@@ -95,14 +99,16 @@ def a_crash_after_deleting_the_persistent_volume_leaks_no_volume(site):
     assert volume.id not in site.cloud.volumes
 
 
-def an_undo_does_not_take_back_what_another_team_has_backed_up(site):
+@pytest.mark.sweep
+def test_an_undo_does_not_take_back_what_another_team_has_backed_up(site):
     retained = site.volume("team", "data")
     _roll_back(site)
     _lend(site, retained, is_backed_up=True, keeps_old_pv=True)
     assert _roll_back(site, "undo", source={"undoRef": {"name": "rollback"}}) == "NothingToUndo"
 
 
-def a_standby_does_not_adopt_what_another_team_has_backed_up(site):
+@pytest.mark.sweep
+def test_a_standby_does_not_adopt_what_another_team_has_backed_up(site):
     standby = site.complete(STANDBY, "warm", {"site": "site-a"}, phase=None)
     volume = site.cloud.volumes[standby["status"]["volumes"][0]["volumeID"]]
     site.kube.drop(object_path(STANDBY, "team", "warm"))
@@ -113,7 +119,7 @@ def a_standby_does_not_adopt_what_another_team_has_backed_up(site):
     assert standby["status"]["volumes"][0]["volumeID"] != volume.id and volume.content == gift
 
 
-def a_backup_of_a_retained_volume_fails_before_it_begins(site):
+def test_a_backup_of_a_retained_volume_fails_before_it_begins(site):
     retained = site.volume("team", "data")
     _roll_back(site)
     for name, source in {"id": {"volumeID": retained.id}, "name": {"volumeName": retained.name}}.items():
@@ -121,7 +127,8 @@ def a_backup_of_a_retained_volume_fails_before_it_begins(site):
         assert site.reason(BACKUP, "team", name) == "VolumeNotFound" and "backupID" not in status, status
 
 
-def a_backup_fails_if_its_volume_is_retained_while_it_waits(site):
+@pytest.mark.sweep
+def test_a_backup_fails_if_its_volume_is_retained_while_it_waits(site):
     site.faults.lasting["create_snapshot"] = _outage
     site.complete(BACKUP, "late", of_pvc(), phase="Snapshotting")
     _roll_back(site)
@@ -153,7 +160,7 @@ def _restore(site, name, spec=None, **pvc):
     return site.reason(RESTORE, "team", name)
 
 
-def the_quota_of_a_class_holds_whichever_class_a_restore_names(site):
+def test_the_quota_of_a_class_holds_whichever_class_a_restore_names(site):
     _limit_gold(site)
     assert _restore(site, "charged", storageClassName="gold") == "Restored"
     assert _restore(site, "first", storageClassName="fast") == "Restored"
@@ -161,7 +168,8 @@ def the_quota_of_a_class_holds_whichever_class_a_restore_names(site):
     assert _restore(site, "slow", {"mappings": {"volumeType": {"ssd": "hdd"}}}) == "Restored"
 
 
-def every_kind_of_restore_counts_for_the_class_of_its_volume_type(site):
+@pytest.mark.sweep
+def test_every_kind_of_restore_counts_for_the_class_of_its_volume_type(site):
     def roll_back():
         site.add_pvc("team", "other", "old")
         _restore(site, "other", mode="Replace", oldVolume=site.pv_name(pvc="other"))

@@ -1,8 +1,8 @@
-"""Scenes about the objects that carry Velero's exclusion label, and those that must never inherit it."""
+"""Scenarios about the objects that carry Velero's exclusion label, and those that must never inherit it."""
 
 from cinderbank.kube.paths import pvc_path
-from tests.life.cluster_bank import _OWN_POLICY, BACKUP, BANK, POLICY, _restore, _roll_back
-from tests.life.shared_cluster import SharedCluster
+from tests.simulation.scenarios.test_cluster_bank import _OWN_POLICY, BACKUP, BANK, POLICY, _restore, _roll_back
+from tests.simulation.support.shared_cluster import SharedCluster
 
 LABEL = "velero.io/exclude-from-backup"
 
@@ -19,7 +19,7 @@ def _values(objects):
     return [each["metadata"].get("labels", {}).get(LABEL) for each in objects]
 
 
-def children_and_recovery_points_are_excluded_but_no_backup_is(site):
+def test_children_and_recovery_points_are_excluded_but_no_backup_is(site):
     site.run(600)
     assert _values(site.all(BANK, POLICY, "RecoveryPoint")) == ["true"] * 3
     site.create(POLICY, "team", "db", _OWN_POLICY | {"trigger": "now"}, labels={LABEL: "true"})
@@ -27,7 +27,7 @@ def children_and_recovery_points_are_excluded_but_no_backup_is(site):
     assert _values(site.all(BACKUP)) == [None, None]
 
 
-def a_restored_pvc_is_not_excluded(site):
+def test_a_restored_pvc_is_not_excluded(site):
     _restore(site, "copy")
     _roll_back(site)
     for name in ("copy", "data"):
@@ -36,7 +36,7 @@ def a_restored_pvc_is_not_excluded(site):
         assert _values([pvc, site.plane.volume_of(name)]) == [None, None]
 
 
-def a_rollback_keeps_the_label_that_a_user_has_set(site):
+def test_a_rollback_keeps_the_label_that_a_user_has_set(site):
     site.kube.merge_patch(pvc_path("team", "data"), {"metadata": {"labels": {LABEL: "true"}}})
     _roll_back(site)
     assert _values([site.kube.get(pvc_path("team", "data"))]) == ["true"]

@@ -1,4 +1,4 @@
-"""Scenes of a whole project in a cluster: `--all-volumes` with `--server`, and `get volumes --max-age`."""
+"""Scenarios of a whole project in a cluster: `--all-volumes` with `--server`, and `get volumes --max-age`."""
 
 import json
 from contextlib import contextmanager
@@ -8,16 +8,17 @@ from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.small_cloud import RestoringCloud
-from tests.life import root_disks
-from tests.life.clock import HOUR, MINUTE
-from tests.life.root_disk_commands import _cli
-from tests.life.root_disks import POLICY
+from tests.simulation.scenarios import test_root_disk_policies
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.scenarios.test_root_disk_commands import _cli
+from tests.simulation.scenarios.test_root_disk_policies import POLICY
+import pytest
 
 PROJECT = "--all-volumes --server * --root-disk"
 
 
 def prepare(clock, folder):
-    site = root_disks.prepare(clock, folder)
+    site = test_root_disk_policies.prepare(clock, folder)
     site.kube.delete(object_path(POLICY, "team", "all"), site.get(POLICY, "team", "all")["metadata"]["uid"])
     for name in ("spare", "scratch"):
         site.cloud.add_volume(site.cloud.new_id("volume"), name=name)
@@ -56,7 +57,7 @@ def _run(site, options=""):
     return [each for each in _completed(site) if each["metadata"]["name"] not in before]
 
 
-def one_command_backs_up_the_project_and_the_check_confirms_it(site):
+def test_one_command_backs_up_the_project_and_the_check_confirms_it(site):
     assert "clouds.yaml" in _cli(site, "get volumes --max-age 1d", 64)
     with _cloud_for_the_cli(site):
         assert "5 checked, 5 overdue" in _cli(site, "get volumes --max-age 1d", 1)
@@ -78,7 +79,7 @@ def one_command_backs_up_the_project_and_the_check_confirms_it(site):
         assert "Problem: bank/main" in _cli(site, "get volumes --max-age 1d", 1)
 
 
-def a_policy_excludes_servers_and_volumes(site):
+def test_a_policy_excludes_servers_and_volumes(site):
     _cli(site, "schedule --all-volumes --cron @yearly")
     assert _names(_run(site, f"{PROJECT} --exclude dns --exclude scr*")) == ["spare", "web-data", "web-root"]
     assert "not backed up" not in str(site.get(POLICY, "team", "all")["status"])
@@ -91,7 +92,7 @@ def a_policy_excludes_servers_and_volumes(site):
     assert site.get(POLICY, "team", "earlier")["spec"]["selector"]["exclude"] == {"volumeNames": ["web"]}
 
 
-def an_excluded_server_does_not_take_a_shared_volume_out_of_the_backups(site):
+def test_an_excluded_server_does_not_take_a_shared_volume_out_of_the_backups(site):
     [dns] = [each for each in site.cloud.servers.values() if each.name == "dns"]
     site.cloud.servers[dns.id] = replace(dns, volume_ids=site.cloud.servers[site.web].volume_ids)
     site.run(70)
@@ -99,7 +100,8 @@ def an_excluded_server_does_not_take_a_shared_volume_out_of_the_backups(site):
     assert _names(_run(site, "--exclude dns --exclude web")) == ["scratch", "spare"]
 
 
-def retention_keeps_whole_sets_and_single_volumes(site):
+@pytest.mark.sweep
+def test_retention_keeps_whole_sets_and_single_volumes(site):
     _run(site, f"{PROJECT} --cron @yearly --keep-last 1 --set repeat.limit=0 --set suspend=true")
     whole = _run(site)
     assert _names(_completed(site)) == _names(whole) == ["dns-root", "scratch", "spare", "web-data", "web-root"]

@@ -10,7 +10,7 @@ from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
-from tests.life.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
+from tests.simulation.support.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
 
 DRIVER = "cinder.csi.openstack.org"
 PODS = "/api/v1/namespaces/team/pods"

@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from cinderbank.kube.paths import jobs_path, kind_path, pvc_path
-from tests.life.control_plane import PODS, ControlPlane, claims_of, is_deleting, name_of
+from tests.simulation.support.control_plane import PODS, ControlPlane, claims_of, is_deleting, name_of
 
 JOBS = jobs_path("team")
 CLAIMS = pvc_path("team")

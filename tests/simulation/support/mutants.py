@@ -4,7 +4,7 @@ import ast
 import shutil
 from typing import NamedTuple
 
-from tests.life.processes import ROOT
+from tests.simulation.support.processes import ROOT
 
 SOURCE = ROOT / "operator/cinderbank"
 

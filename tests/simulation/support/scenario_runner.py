@@ -1,4 +1,4 @@
-"""Plays fixed scenes with the real operator: `PYTHONHASHSEED=0 python -m tests.life.scenes MODULE.SCENE ...`.
+"""Plays fixed scenes with the real operator: `PYTHONHASHSEED=0 python -m tests.simulation.support.scenario_runner MODULE.SCENE ...`.
 
 Without arguments it reads these names from standard input. It answers each with a line of JSON; what scenes print goes to
 standard error. Each scene runs in a fork of the site that its module's `prepare(clock, folder)` returns, so the imports
@@ -14,14 +14,14 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
-from tests.life.clock import ProcessClock
-from tests.life.forks import in_fork
+from tests.simulation.support.clock import ProcessClock
+from tests.simulation.support.forks import in_fork
 
 gc.disable()  # each fork is short-lived
 clock = ProcessClock(1)
 
-from tests.life import life  # noqa: E402, F401  (all forks share its imports)
-from tests.life.memo import remember_results  # noqa: E402
+from tests.simulation.support.one_team import driver  # noqa: E402, F401  (all forks share its imports)
+from tests.simulation.support.cached_functions import remember_results  # noqa: E402
 
 
 def next_name():

@@ -9,9 +9,9 @@ from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.mappings import deep_merge
-from tests.life.clock import MINUTE
-from tests.life.control_plane import CLASSES, DRIVER, NODE
-from tests.life.site import Site
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE
+from tests.simulation.support.site import Site
 
 SECRETS = {
     "openstack": {"clouds.yaml": b"{}"},

@@ -33,11 +33,11 @@ from tests.fakes.key_manager import FakeKeyManager
 from tests.fakes.nova import FakeNova
 from tests.fakes.object_store import MemoryStore, in_one_thread
 from tests.fakes.pods import FakeContainers
-from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster import Cluster, Killed, serve
-from tests.life.control_plane import ControlPlane
-from tests.life.jobs import Jobs
-from tests.life.watches import NoStaleness, Watches
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.cluster import Cluster, Killed, serve
+from tests.simulation.support.control_plane import ControlPlane
+from tests.simulation.support.jobs import Jobs
+from tests.simulation.support.watches import NoStaleness, Watches
 
 KEYSTONE = "https://keystone.example.org/v3"
 SETTINGS = {

@@ -1,6 +1,6 @@
 """Records what the operator writes to Kubernetes while a large standby follows one run of backups.
 
-`python -m tests.life.standby_writes FILE VOLUMES MINUTES`: the backups arrive over so many minutes. Each line of FILE is a
+`python -m tests.simulation.support.standby_writes FILE VOLUMES MINUTES`: the backups arrive over so many minutes. Each line of FILE is a
 JSON list of a verb, a path and an object. The verb `exists` marks the objects from before the update.
 """
 
@@ -11,7 +11,7 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from tests.life.clock import HOUR, MINUTE, ProcessClock
+from tests.simulation.support.clock import HOUR, MINUTE, ProcessClock
 
 clock = ProcessClock(1)
 
@@ -25,10 +25,10 @@ from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.disk_images import vdi_of
 from tests.fakes.glance_images import FakeGlance
-from tests.life.claim_commands import Shop
-from tests.life.memo import remember_results
-from tests.life.other_site import run_policy
-from tests.life.recovery_site import DirectJobs, RecoverySite
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.support.cached_functions import remember_results
+from tests.simulation.support.one_team.other_site import run_policy
+from tests.simulation.support.recovery_site import DirectJobs, RecoverySite
 
 KINDS = "VolumeStandby", "VolumeRestore"
 

@@ -27,8 +27,8 @@ from cinderbank.kube.paths import kind_path, namespace_path, object_path, persis
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.mappings import deep_merge
 from tests.fakes.quota import CINDER_DEFAULTS
-from tests.life.cluster import copied
-from tests.life.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS
+from tests.simulation.support.cluster import copied
+from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS
 
 SAMPLES = Path(__file__).parents[2] / "deploy/samples"
 SITE = "site-a"

@@ -4,7 +4,7 @@ import threading
 
 from cinderbank.mappings import deep_merge
 from tests.fakes import s3_server
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
+from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
 
 PARENT = "ClusterBackupBank"
 

@@ -15,13 +15,13 @@ from cinderbank.kube.paths import GROUP_VERSION_PATH, namespace_path, object_pat
 from cinderbank.mappings import deep_merge
 from tests.fakes.ceph import configured_cluster
 from tests.fakes.cinder import FakeCinder
-from tests.life.clock import MINUTE
-from tests.life.cluster import Killed, serve
-from tests.life.cluster_restore import _SerialExecutor
-from tests.life.control_plane import STATEFUL_SETS
-from tests.life.recovery_site import DirectJobs
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
-from tests.life.site import KEYSTONE, SETTINGS
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.cluster import Killed, serve
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import _SerialExecutor
+from tests.simulation.support.control_plane import STATEFUL_SETS
+from tests.simulation.support.recovery_site import DirectJobs
+from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
+from tests.simulation.support.site import KEYSTONE, SETTINGS
 from tests.unit.openstack.cloud import PROJECT, REQUEST_ID, Answer, Cloud, Request
 
 DB = f"{STATEFUL_SETS}/db"

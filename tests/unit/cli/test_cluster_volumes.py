@@ -1,4 +1,4 @@
-"""`get volumes -A` and `get pvc` against an API server on loopback. tests/life/overview_commands.py has the operator."""
+"""`get volumes -A` and `get pvc` against an API server on loopback. tests/simulation/scenarios/test_pvc_overview.py has the operator."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""`get volumes --max-age` and `--exclude` without Kubernetes. tests/life/whole_project.py has a cluster."""
+"""`get volumes --max-age` and `--exclude` without Kubernetes. tests/simulation/scenarios/test_whole_project_backup.py has a cluster."""
 
 import json
 import uuid

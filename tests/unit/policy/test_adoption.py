@@ -1,4 +1,4 @@
-"""Tests a policy that finds backups without an object in its bank. tests/life/rebuilt.py has the whole operator."""
+"""Tests a policy that finds backups without an object in its bank. tests/simulation/scenarios/test_rebuilt_cluster.py has the whole operator."""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -9,7 +9,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from cinderbank.ui.plans import Plans
-from tests.life.processes import environment
+from tests.simulation.support.processes import environment
 from tests.rig.paths import CLONE
 
 

@@ -11,8 +11,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.life.assertions import COUNTS, count_assertions
-from tests.life.clock import ProcessClock
+from tests.simulation.support.assertion_counts import COUNTS, count_assertions
+from tests.simulation.support.clock import ProcessClock
 
 seed = int(sys.argv[1])
 days = sys.argv[2]
@@ -22,10 +22,10 @@ gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 count_assertions()
 
-from tests.life.life import Life  # noqa: E402
-from tests.life.memo import remember_results  # noqa: E402
-from tests.life.tour import STEPS, tour  # noqa: E402
-from tests.life.watches import Staleness  # noqa: E402
+from tests.simulation.support.one_team.driver import Life  # noqa: E402
+from tests.simulation.support.cached_functions import remember_results  # noqa: E402
+from tests.simulation.support.one_team.fixed_sequence import STEPS, tour  # noqa: E402
+from tests.simulation.support.watches import Staleness  # noqa: E402
 
 remember_results()
 with tempfile.TemporaryDirectory() as folder:

@@ -5,14 +5,14 @@ import random
 from functools import partial
 from itertools import cycle
 
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.disasters import DISASTERS
-from tests.life.events import ACTS, TROUBLES, the_cluster_is_copied
-from tests.life.promises import Promises
-from tests.life.restore_invariants import RestoreInvariants
-from tests.life.site import Site
-from tests.life.stale_events import STALE_EVENTS
-from tests.life.team import Team
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.one_team.disasters import DISASTERS
+from tests.simulation.support.one_team.events import ACTS, TROUBLES, the_cluster_is_copied
+from tests.simulation.invariants.one_team import Promises
+from tests.simulation.invariants.restores import RestoreInvariants
+from tests.simulation.support.site import Site
+from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS
+from tests.simulation.support.team import Team
 
 NOTICE_SECONDS = 16 * MINUTE
 """How long a status may lag: the interval of the catalogue, and that of the validation of a bank."""

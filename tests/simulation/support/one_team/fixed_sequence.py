@@ -1,12 +1,13 @@
 """A short life with a fixed order of events, which applies every invariant. A new invariant may need a new event here."""
 
 from cinderbank.kube.paths import object_path
-from tests.life import claim_events, events
-from tests.life.clock import HOUR
-from tests.life.disasters import DISASTERS
-from tests.life.other_site import protect
-from tests.life.stale_events import STALE_EVENTS
-from tests.life.team import DISKS, MAX_RUNS_BACK
+from tests.simulation.support.one_team import pvc_events
+from tests.simulation.support.one_team import events
+from tests.simulation.support.clock import HOUR
+from tests.simulation.support.one_team.disasters import DISASTERS
+from tests.simulation.support.one_team.other_site import protect
+from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS
+from tests.simulation.support.team import DISKS, MAX_RUNS_BACK
 
 
 def tour(life):
@@ -35,7 +36,7 @@ def damage_the_newest_backup(life):
 
 
 def fail_a_rollback(life):
-    claim_events.fail_to_roll_back(life, protect(life)[0], claim_events.BY_LABEL)
+    pvc_events.fail_to_roll_back(life, protect(life)[0], pvc_events.BY_LABEL)
 
 
 def a_quiet_night(life):

@@ -10,12 +10,12 @@ from types import SimpleNamespace
 from cinderbank.bank.bank import StoredBank
 from cinderbank.kube.paths import object_path
 from cinderbank.mappings import deep_merge
-from tests.life.claim_events import BY_LABEL, BY_NAME, run_despite_kills
-from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster import copied, serve
-from tests.life.restore_invariants import SYNC_MAY_BEGIN, pvc_volumes
-from tests.life.site import Site
-from tests.life.team import SITE, Backup
+from tests.simulation.support.one_team.pvc_events import BY_LABEL, BY_NAME, run_despite_kills
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.cluster import copied, serve
+from tests.simulation.invariants.restores import SYNC_MAY_BEGIN, pvc_volumes
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import SITE, Backup
 
 POLICY = object_path("VolumeBackupPolicy", "team", "db")
 RUNBOOK = "restore", "--all-pvcs", "--all-namespaces", f"--site={SITE}", "--same-run", "--yes", "--wait"

@@ -8,10 +8,10 @@ from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.ports.jobs import RestoreTransfer
-from tests.life.clock import HOUR, MINUTE
-from tests.life.expiry import NO_BACKLOG
-from tests.life.jobs import JOB_SECONDS
-from tests.life.team import CLAIMS
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.invariants.expiry import NO_BACKLOG
+from tests.simulation.support.jobs import JOB_SECONDS
+from tests.simulation.support.team import CLAIMS
 
 BY_LABEL = ("--selector", "app=db")
 BY_NAME = tuple(f"--pvc={name}" for name in CLAIMS)

@@ -10,8 +10,8 @@ from uuid import UUID
 from cinderbank.bank import layout
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import object_path
-from tests.life.site import Site
-from tests.life.team import DISKS, SITE
+from tests.simulation.support.site import Site
+from tests.simulation.support.team import DISKS, SITE
 
 TOMBSTONES = layout.folder(SITE, "tombs")
 

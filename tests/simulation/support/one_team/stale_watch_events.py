@@ -7,8 +7,8 @@ Each needs a site without troubles.
 from contextlib import contextmanager
 
 from cinderbank.kube.paths import object_path
-from tests.life.clock import MINUTE
-from tests.life.events import apply_a_policy_anew
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.one_team.events import apply_a_policy_anew
 
 BACKUP = "VolumeBackup"
 POLICY = "VolumeBackupPolicy"

@@ -1,4 +1,4 @@
-"""Runs one simulation and prints its events: `python -m tests.life.three_teams SEED COUNT|tour|EVENT...`.
+"""Runs one simulation and prints its events: `python -m tests.simulation.support.three_teams SEED COUNT|tour|EVENT...`.
 
 COUNT is a number of random events. `tour` is a fixed sequence, and so are the names of functions of acts.py, mishaps.py and life.py.
 The last line counts how often each invariant was evaluated.
@@ -10,8 +10,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.life.assertions import COUNTS, count_assertions
-from tests.life.clock import ProcessClock
+from tests.simulation.support.assertion_counts import COUNTS, count_assertions
+from tests.simulation.support.clock import ProcessClock
 
 seed = int(sys.argv[1])
 words = sys.argv[2:]
@@ -19,8 +19,8 @@ gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 count_assertions()
 
-from tests.life.memo import remember_results  # noqa: E402
-from tests.life.three_teams.life import EVENTS, TOUR, Life  # noqa: E402
+from tests.simulation.support.cached_functions import remember_results  # noqa: E402
+from tests.simulation.support.three_teams.driver import EVENTS, TOUR, Life  # noqa: E402
 
 remember_results()
 with tempfile.TemporaryDirectory() as folder:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from tests.life.clock import DAY, HOUR
+from tests.simulation.support.clock import DAY, HOUR
 
 READ_BACK_SECONDS = 30 * DAY + HOUR
 """The default period of the read-back, and the time from a snapshot to its commit."""

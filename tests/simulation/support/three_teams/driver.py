@@ -3,11 +3,12 @@
 import logging
 import random
 
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.three_teams import acts, mishaps
-from tests.life.three_teams.invariants import Invariants
-from tests.life.three_teams.records import Records
-from tests.life.three_teams.site import (
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.three_teams import team_events
+from tests.simulation.support.three_teams import other_events
+from tests.simulation.invariants.three_teams import Invariants
+from tests.simulation.support.three_teams.records import Records
+from tests.simulation.support.three_teams.site import (
     BACKUP,
     BANK,
     OBJECTIVE_SECONDS,
@@ -18,7 +19,7 @@ from tests.life.three_teams.site import (
     UNRULY,
     ThreeTeams,
 )
-from tests.life.three_teams.unruly_team import FINALIZER, USUAL_REFERENCES, UnrulyTeam, name_of
+from tests.simulation.support.three_teams.unruly_team import FINALIZER, USUAL_REFERENCES, UnrulyTeam, name_of
 
 CHECK_INTERVAL_SECONDS = HOUR
 
@@ -81,7 +82,7 @@ def the_team_rests(life):
     for raw in team.objects(BANK, POLICY):
         if _takes_a_childs_name(raw):
             team.delete(raw)
-    life.wait(acts.TOO_LONG_SECONDS)
+    life.wait(team_events.TOO_LONG_SECONDS)
     life.invariants.check_floor()
 
 
@@ -93,17 +94,17 @@ OTHER_EVENTS = (
     the_administrator_deselects_the_team,
     the_team_rests,
 )
-EVENTS = {each.__name__: each for each in (*acts.ACTS, *mishaps.MISHAPS, *OTHER_EVENTS)}
+EVENTS = {each.__name__: each for each in (*team_events.ACTS, *other_events.MISHAPS, *OTHER_EVENTS)}
 TOUR = (
-    acts.deletes_copies,
-    acts.passes_off_another_pvc,
+    team_events.deletes_copies,
+    team_events.passes_off_another_pvc,
     the_watches_stall,
     the_administrator_deselects_the_team,
-    mishaps.backups_are_requested_at_random_times,
-    mishaps.a_pvc_is_enlarged,
+    other_events.backups_are_requested_at_random_times,
+    other_events.a_pvc_is_enlarged,
     the_operator_is_away_for_a_week,
-    mishaps.a_drill_meets_a_flipped_bit_that_all_backups_need,
-    mishaps.another_team_gets_the_name_of_a_namespace,
+    other_events.a_drill_meets_a_flipped_bit_that_all_backups_need,
+    other_events.another_team_gets_the_name_of_a_namespace,
     the_team_rests,
 )
 """It must evaluate every invariant."""
@@ -126,7 +127,7 @@ class Life(logging.Handler):
 
     def draw(self, count):
         """As from a deck of cards. The acts that have the most variants are in it several times."""
-        deck = [*EVENTS.values(), *[acts.imitates_children, acts.writes_a_policy, the_operator_restarts] * 2]
+        deck = [*EVENTS.values(), *[team_events.imitates_children, team_events.writes_a_policy, the_operator_restarts] * 2]
         events = []
         while len(events) < count:
             events += self.rng.sample(deck, len(deck))
@@ -139,7 +140,7 @@ class Life(logging.Handler):
         for event in events:
             self._ensure_a_bound_pvc()
             print(f"{self.site.clock.now():%F %R} {event.__name__.replace('_', ' ')}", flush=True)
-            if event in acts.ACTS:
+            if event in team_events.ACTS:
                 event(self.team, self.wait)
             else:
                 event(self)

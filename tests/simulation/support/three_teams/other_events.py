@@ -7,8 +7,8 @@ archive whose data never changes.
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
-from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.three_teams.site import (
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.three_teams.site import (
     LAB,
     MAIN_BUCKET,
     OBJECTIVE_SECONDS,

@@ -11,9 +11,9 @@ from fnmatch import fnmatchcase
 from types import SimpleNamespace
 
 from tests.independent_reader.read_bank import Bank, Refused
-from tests.life.shared_cluster import SECRETS
-from tests.life.three_teams.rot import Rot
-from tests.life.three_teams.site import MAIN_BUCKET
+from tests.simulation.support.shared_cluster import SECRETS
+from tests.simulation.support.three_teams.bit_flips import Rot
+from tests.simulation.support.three_teams.site import MAIN_BUCKET
 
 KEY = base64.b64decode(SECRETS["bank-key"]["key"])
 COMMIT_RECORD = re.compile(r"(?P<prefix>.*)sites/(?P<site>[^/]+)/seals/(?P<id>\w{26})\.[\w-]+")

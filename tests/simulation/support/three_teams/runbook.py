@@ -8,9 +8,9 @@ from functools import partial
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from tests.fakes.object_store import in_one_thread
-from tests.life.forks import in_fork
-from tests.life.three_teams.site import MAIN_BUCKET
-from tests.life.watches import NoStaleness
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.three_teams.site import MAIN_BUCKET
+from tests.simulation.support.watches import NoStaleness
 
 COMMAND = (
     "restore --all-pvcs --all-namespaces --cluster-bank cluster --site site-a --same-run --yes --wait --timeout=30m"

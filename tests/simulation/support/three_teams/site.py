@@ -12,12 +12,12 @@ from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_pa
 from cinderbank.runs.intents import is_temporary
 from tests.fakes.faults import Faults
 from tests.fakes.pods import Freeze
-from tests.life.clock import HOUR, MINUTE
-from tests.life.jobs import Jobs
-from tests.life.shared_cluster import SECRETS, Prefix
-from tests.life.site import Cloud, FakeClouds, OnFakes, Store
-from tests.life.two_clusters import ReplaceableCluster
-from tests.life.watches import Staleness
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.jobs import Jobs
+from tests.simulation.support.shared_cluster import SECRETS, Prefix
+from tests.simulation.support.site import Cloud, FakeClouds, OnFakes, Store
+from tests.simulation.support.two_clusters import ReplaceableCluster
+from tests.simulation.support.watches import Staleness
 
 PARENT = "ClusterBackupBank"
 BANK = "BackupBank"

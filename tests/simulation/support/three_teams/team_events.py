@@ -1,7 +1,7 @@
 """What the unruly team does. Each act takes the team, and may let time pass through `wait`, which checks the invariants."""
 
-from tests.life.clock import HOUR, MINUTE
-from tests.life.three_teams.site import (
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.three_teams.site import (
     BACKUP,
     BANK,
     DATABASE,
@@ -14,7 +14,7 @@ from tests.life.three_teams.site import (
     SCHEDULE,
     SNAPSHOT_QUOTA,
 )
-from tests.life.three_teams.unruly_team import (
+from tests.simulation.support.three_teams.unruly_team import (
     FINALIZER,
     OWN_BANK,
     PVC_LABELS,

@@ -9,8 +9,8 @@ from datetime import timedelta
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.policy.volume_selection import child_labels, child_name, run_label
-from tests.life.clock import START
-from tests.life.three_teams.site import (
+from tests.simulation.support.clock import START
+from tests.simulation.support.three_teams.site import (
     BACKUP,
     BANK,
     DATABASE,

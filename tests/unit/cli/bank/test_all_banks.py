@@ -1,4 +1,4 @@
-"""The `bank` commands with -A, on a location that has a folder for each namespace. life/all_banks.py has a cluster."""
+"""The `bank` commands with -A, on a location that has a folder for each namespace. simulation/scenarios/test_bank_commands_for_all_namespaces.py has a cluster."""
 
 import json
 import re

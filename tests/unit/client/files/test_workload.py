@@ -1,4 +1,4 @@
-"""Whose user the temporary Pod gets. tests/life/team_files.py has the usual cases."""
+"""Whose user the temporary Pod gets. tests/simulation/scenarios/test_team_files.py has the usual cases."""
 
 import pytest
 

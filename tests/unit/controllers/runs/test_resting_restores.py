@@ -1,4 +1,4 @@
-"""Tests the races of a restore that begins to rest. tests/life/recovery_speed.py has the usual cases."""
+"""Tests the races of a restore that begins to rest. tests/simulation/scenarios/test_recovery_speed.py has the usual cases."""
 
 from cinderbank.controllers.runs.resting_restores import RestingRestores
 from cinderbank.kube.objects import VOLUME_RESTORE, Key
