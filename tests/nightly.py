@@ -57,7 +57,7 @@ WITHOUT_RIG = {
         "tests/unit/policy/test_kept_backups.py",
         "tests/unit/cli/backends/test_server_ports.py",
     ),
-    "life": pytest("-n", "auto", "--dist", "worksteal", "tests/life"),
+    "life": pytest("-n", "auto", "--dist", "worksteal", "tests/simulation"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
     "schedules": pytest("-s", "tests/unit/policy", "tests/unit/controllers/policy"),
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],

@@ -11,10 +11,11 @@ TIERS = {"quick": ("style", "layers", "types", "core"), "real": (*SERVICES, "ext
 GROUPS = TIERS | {"services": SERVICES}
 """What SUITES= accepts besides single suites."""
 
+_CLONE = Path(__file__).parents[1]
 MEASUREMENTS = Path(__file__).parent / "measure/files.csv"
-"""Written by `make measure-tests`. A file that it does not list belongs to `core`, except for the slow scenes of life/."""
+"""Written by `make measure-tests`. A file that it does not list belongs to `core`, except for the slow tests of simulation/."""
 _SUITE_OF_FILE = {
-    f"tests/life/{it.name}": "extended" for it in sorted(Path(__file__).parent.glob("life/test_*.py"))
+    str(it.relative_to(_CLONE)): "extended" for it in sorted(_CLONE.glob("tests/simulation/**/test_*.py"))
 } | {row["file"]: row["suite"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines())}
 EXTENDED_FILES = tuple(name for name, suite in _SUITE_OF_FILE.items() if suite == "extended")
 _RULE_TABLES = (
@@ -25,9 +26,9 @@ _RULE_TABLES = (
     *(f"tests/unit/controllers/cluster_bank/test_{it}.py" for it in ("children", "overview", "protection", "rules")),
     *(f"tests/unit/standby/test_{it}.py" for it in ("cleanup", "holds", "progress", "rules", "status", "timing")),
 )
-"""Scenes reach the same lines, but only these tables notice each wrong decision."""
+"""Scenarios reach the same lines, but only these tables notice each wrong decision."""
 REQUIRED_CORE_FILES = (
-    "tests/life/test_smoke.py",
+    "tests/simulation/scenarios/test_smoke.py",
     "tests/unit/test_suites.py",
     "tests/unit/test_docs.py",
     "tests/unit/test_readme_figures.py",
@@ -59,7 +60,7 @@ class Selection:
         return [*self.folders, *(f"--ignore={each}" for each in self.without), "-m", expression]
 
 
-ON_FAKES = ("tests/life", "tests/crash", "tests/unit")
+ON_FAKES = ("tests/simulation", "tests/crash", "tests/unit")
 IN_A_CLUSTER = ("tests/contract/jobs", "tests/contract/kube")
 """Contracts with Kubernetes. They run with the suite `integration`, which installs and uninstalls the operator."""
 
@@ -68,7 +69,7 @@ SELECTIONS = {
     "extended": Selection(EXTENDED_FILES, not_marks=("sweep",)),
     "unit": Selection(("tests/unit",), not_marks=("sweep",)),
     "crash": Selection(("tests/crash",), not_marks=("sweep",)),
-    "life": Selection(("tests/life",), not_marks=("sweep",)),
+    "life": Selection(("tests/simulation",), not_marks=("sweep",)),
     "sweeps": Selection(ON_FAKES, marks=("sweep",)),
     "integration": Selection(("tests/integration", *IN_A_CLUSTER)),
     "contract": Selection(("tests/contract",), without=IN_A_CLUSTER),

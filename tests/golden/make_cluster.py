@@ -10,7 +10,7 @@ server has a port, and the default policy has stood in for the policy of `shop`,
 | file | has |
 |---|---|
 | bucket/ | the banks of these three namespaces |
-| objects.json | all objects of the cluster, by their path; the Secrets are those of tests/life/shared_cluster.py |
+| objects.json | all objects of the cluster, by their path; the Secrets are those of tests/simulation/support/shared_cluster.py |
 | cloud.json | the time, and the Cinder volumes |
 
 Run it only once for each release, from version 0.5.0 on.
@@ -21,13 +21,13 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.life.clock import DAY, ProcessClock
+from tests.simulation.support.clock import DAY, ProcessClock
 
 clock = ProcessClock(5)
 
 from cinderbank.backup.server_metadata import Port, PortSecurity  # noqa: E402
 from tests.fakes.nova import FakeNova  # noqa: E402
-from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster  # noqa: E402
+from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster  # noqa: E402
 
 POLICY = "VolumeBackupPolicy"
 VOLUME_FIELDS = ("name", "content", "status", "volume_type", "metadata")

@@ -18,8 +18,8 @@ from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES
 from cinderbank.facts import MIB
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.status_writer import apply_status
-from tests.simulation.support.processes import ROOT, environment
 from tests.rig import loopback
+from tests.simulation.support.processes import ROOT, environment
 from tests.stage.namespace import Object
 from tests.stage.site import Site
 
@@ -89,7 +89,14 @@ def measure_mib(site: Site, api: KubeApi, recording: Path) -> float:
 def test_one_update_of_the_largest_standby(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The backups arrive over an hour, which needs more writes than if they came at once."""
     recording = tmp_path / "writes"
-    command = [sys.executable, "-m", "tests.simulation.support.standby_writes", str(recording), str(MAX_STANDBY_VOLUMES), "60"]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.simulation.support.standby_writes",
+        str(recording),
+        str(MAX_STANDBY_VOLUMES),
+        "60",
+    ]
     subprocess.run(command, cwd=ROOT, env=environment(), check=True)
     monkeypatch.setenv("KUBECONFIG", str(site.cluster.kubeconfig))
     assert 1 < measure_mib(site, connect(5, 60, pool_size=1), recording) < LIMIT_MIB

@@ -57,7 +57,7 @@ STALE_VIEWS = {
 
 
 def live(seed, days, source=ROOT / "operator", events=()):
-    command = [sys.executable, "-m", "tests.life", str(seed), str(days), *events]
+    command = [sys.executable, "-m", "tests.simulation.support.one_team", str(seed), str(days), *events]
     return subprocess.run(command, cwd=ROOT, env=environment(source), capture_output=True, text=True)
 
 
@@ -74,7 +74,9 @@ def test_a_short_life_applies_every_invariant_with_stale_views():
     assert not STALE_VIEWS - result["watches"].keys()
     counts = result["invariants"]
     assert counts
-    assert not [name for name, count in counts.items() if not count], "add an event to tests/simulation/support/one_team/fixed_sequence.py"
+    assert not [name for name, count in counts.items() if not count], (
+        "add an event to support/one_team/fixed_sequence.py"
+    )
 
 
 @pytest.mark.sweep

@@ -29,7 +29,9 @@ def test_the_tour_applies_every_invariant_with_stale_views():
     assert {"lag of clusterbackupbanks", "lag of volumebackups", "repeat", "relist"} <= result["watches"].keys()
     counts = result["invariants"]
     assert counts
-    assert not [name for name, count in counts.items() if not count], "add an event to TOUR in three_teams/life.py"
+    assert not [name for name, count in counts.items() if not count], (
+        "add an event to TOUR in support/three_teams/driver.py"
+    )
 
 
 @pytest.mark.sweep

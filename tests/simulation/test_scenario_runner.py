@@ -1,29 +1,95 @@
-"""No scene, module of scenes or invariant can be left out unnoticed."""
+"""No scenario or invariant can be left out or fail unnoticed."""
 
 import ast
-from importlib import import_module
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
 from types import ModuleType
 
 import pytest
 
 from tests.simulation.support import assertion_counts
-from tests.life.discovery import FOLDER, functions_in, scenes_of
+from tests.simulation.support.processes import ROOT
+
+FOLDER = Path(__file__).parent
+SCENARIOS = """
+import functools
+import time
+
+import pytest
 
 
-def parametrized_scenes():
-    modules = [import_module(f"tests.life.{path.stem}") for path in FOLDER.glob("test_*.py")]
-    tests = [test for module in modules for name, test in vars(module).items() if name.startswith("test_")]
-    marks = [mark for test in tests for mark in getattr(test, "pytestmark", ()) if mark.name == "parametrize"]
-    return [case.values[0] for mark in marks if mark.args[0] == "scene" for case in mark.args[1]]
+def prepare(clock, folder):
+    return []
+
+
+def _twice(scenario):
+    @functools.wraps(scenario)
+    def run(site):
+        scenario(site, 1)
+        scenario(site, 2)
+
+    return run
+
+
+def test_changes_its_site(site):
+    site.append(1)
+    time.sleep(86400)
+
+
+def test_gets_a_fresh_site(site):
+    assert site == []
+
+
+@pytest.mark.skip
+def test_is_marked(site):
+    raise ValueError
+
+
+@_twice
+def test_is_decorated(site, number):
+    assert number == 1
+
+
+def test_fails(site):
+    raise ValueError
+
+
+def test_has_a_wrong_signature():
+    pass
+
+
+def test_is_a_generator(site):
+    yield
+
+
+async def test_is_a_coroutine(site):
+    pass
+"""
+OUTCOMES = {
+    "test_changes_its_site": "PASSED",
+    "test_gets_a_fresh_site": "PASSED",
+    "test_is_marked": "SKIPPED",
+    "test_is_decorated": "FAILED",
+    "test_fails": "FAILED",
+    "test_has_a_wrong_signature": "FAILED",
+    "test_is_a_generator": "FAILED",
+    "test_is_a_coroutine": "FAILED",
+}
 
 
 def unused_functions(folder):
-    """Returns the functions that neither their own module nor another one refers to."""
+    """Returns the functions that are no tests, and that neither their own module nor another one refers to."""
     defined, used = set(), set()
     for path in folder.rglob("*.py"):
         tree = ast.parse(path.read_text())
-        if path.stem != "conftest" and not path.stem.startswith("test_"):
-            defined |= {f"{path.stem}.{name}" for name in functions_in(tree) if name != "prepare"}
+        if path.stem != "conftest":
+            names = [each.name for each in tree.body if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef)]
+            is_collected = path.stem.startswith("test_")
+            names = [name for name in names if not (is_collected and name.startswith(("test_", "prepare")))]
+            defined |= {f"{path.stem}.{name}" for name in names}
         for node in ast.walk(tree):
             match node:
                 case ast.Name(id=name):
@@ -35,38 +101,34 @@ def unused_functions(folder):
     return defined - used
 
 
-def test_every_function_is_used_or_runs_as_one_scene():
-    scenes = parametrized_scenes()
-    assert len(scenes) == len(set(scenes))
-    assert not unused_functions(FOLDER) - set(scenes)
+def test_every_function_is_used_or_is_a_test():
+    assert not unused_functions(FOLDER)
 
 
-def test_a_forgotten_module_and_a_private_scene_are_noticed(tmp_path):
-    (tmp_path / "new.py").write_text("def _helper(): ...\ndef one(shop): _helper()\ndef _two(shop): ...")
-    assert unused_functions(tmp_path) == {"new.one", "new._two"}
+def test_a_scenario_or_a_module_without_the_prefix_is_noticed(tmp_path):
+    (tmp_path / "test_new.py").write_text("def _helper(): ...\ndef test_one(shop): _helper()\ndef two(shop): ...")
+    (tmp_path / "other.py").write_text("def test_three(shop): ...")
+    assert unused_functions(tmp_path) == {"test_new.two", "other.test_three"}
 
 
-@pytest.mark.parametrize(
-    "source",
-    [
-        "def one(site): ...",
-        "def one(): ...",
-        "def one(\n    shop: Shop, text='a b'\n) -> None: ...",
-        "@decorated\nasync def one(shop, site): ...",
-        "if True:\n    def one(shop): ...",
-    ],
-)
-def test_a_scene_is_found_with_any_signature(source, tmp_path):
-    (tmp_path / "new.py").write_text(f"{source}\ndef _helper(shop): ...\ndef two(shop): ...")
-    found = {it.values[0]: [mark.name for mark in it.marks] for it in scenes_of("new", tmp_path, sweep=["o*"])}
-    assert found == {"new.one": ["sweep"], "new.two": []}
+@pytest.fixture(scope="module")
+def report(tmp_path_factory):
+    """What pytest prints for SCENARIOS, in a copy of the simulation."""
+    clone = tmp_path_factory.mktemp("clone")
+    (clone / "operator").symlink_to(ROOT / "operator")
+    folder = clone / "tests/simulation/scenarios"
+    shutil.copytree(FOLDER, folder.parent, ignore=shutil.ignore_patterns("test_*"))
+    for each in {*ROOT.glob("tests/*")} - {FOLDER, ROOT / "tests/conftest.py"}:
+        (clone / "tests" / each.name).symlink_to(each)
+    (folder / "test_new.py").write_text(SCENARIOS)
+    command = [sys.executable, "-m", "pytest", "-v", "--import-mode=importlib", str(folder)]
+    variables = {"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True).stdout
 
 
-@pytest.mark.parametrize(("count", "patterns", "named"), [(0, [], "new"), (2, [], "one"), (1, ["one", "two"], "two")])
-def test_no_scene_a_repeated_name_and_an_unused_pattern_are_errors(count, patterns, named, tmp_path):
-    (tmp_path / "new.py").write_text("def one(shop): ...\n" * count)
-    with pytest.raises(ValueError, match=named):
-        scenes_of("new", tmp_path, sweep=patterns)
+@pytest.mark.parametrize("name", OUTCOMES)
+def test_pytest_reports_the_outcome_of_a_scenario(report, name):
+    assert f"test_new.py::{name} {OUTCOMES[name]}" in report
 
 
 def test_an_invariant_counts_only_when_it_is_evaluated(tmp_path):

@@ -1,4 +1,4 @@
-"""The deeds of the page with the real operator, on the fakes of tests/life: `python -m tests.ui.life`.
+"""The deeds of the page with the real operator, on the fakes of tests/simulation: `python -m tests.ui.life`.
 
 The scenes follow each other on one site. The last line has the result of each as JSON.
 """
@@ -24,8 +24,8 @@ from cinderbank.kube.paths import object_path  # noqa: E402
 from cinderbank.mappings import deep_merge  # noqa: E402
 from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
-from tests.simulation.support.cluster import copied  # noqa: E402
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402
+from tests.simulation.support.cluster import copied  # noqa: E402
 from tests.simulation.support.site import Site  # noqa: E402
 from tests.simulation.support.team import Team  # noqa: E402
 

@@ -1,14 +1,17 @@
-"""The mutants of tests/life run only at night. This notices at once when a row no longer fits the source."""
+"""The mutants of tests/simulation run only at night. This notices at once when a row no longer fits the source."""
 
 import ast
 
 import pytest
 
-from tests.simulation import test_random_events_of_one_team
-from tests.simulation import test_random_events_of_three_teams
+from tests.simulation import test_random_events_of_one_team, test_random_events_of_three_teams
 from tests.simulation.support.mutants import SOURCE, mutated
 
-ROWS = test_random_events_of_one_team.MUTANTS | test_random_events_of_one_team.STALE_MUTANTS | test_random_events_of_three_teams.MUTANTS
+ROWS = (
+    test_random_events_of_one_team.MUTANTS
+    | test_random_events_of_one_team.STALE_MUTANTS
+    | test_random_events_of_three_teams.MUTANTS
+)
 
 
 @pytest.mark.parametrize("name", ROWS)

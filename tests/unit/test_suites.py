@@ -53,7 +53,7 @@ def test_the_quick_tier_needs_no_rig():
     [
         ("unit/test_new.py", [], ""),
         ("unit/test_new.py", ["sweep"], ""),
-        ("life/test_new.py", ["nightly"], ""),
+        ("simulation/test_new.py", ["nightly"], ""),
         ("unit/test_new.py", ["nightly"], "no part"),
         ("e2e/test_new.py", ["pods"], "belongs to ['e2e', 'pods']"),
         ("e2e/test_new.py", ["nightly"], ""),

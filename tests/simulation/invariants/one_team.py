@@ -14,9 +14,9 @@ from cinderbank.client.cluster import condition, title
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
+from tests.simulation.invariants.expiry import Expiry
 from tests.simulation.support.clock import HOUR
 from tests.simulation.support.cluster import CLAIM_PROTECTION
-from tests.simulation.invariants.expiry import Expiry
 from tests.simulation.support.jobs import read
 from tests.simulation.support.site import RUNS
 from tests.simulation.support.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE

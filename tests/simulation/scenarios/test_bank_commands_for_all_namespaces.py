@@ -6,23 +6,24 @@ The namespaces `team` and `shop` are served. `gone` was deleted, and has left it
 import json
 import os
 import re
+import shutil
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent
 
+import pytest
+
 from cinderbank.kube.paths import object_path, secret_path
 from tests.fakes.s3_server import serving
 from tests.simulation.scenarios import test_cluster_bank_commands
+from tests.simulation.scenarios.test_cluster_bank_commands import BANK, PARENT, POLICY
 from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.cluster import SPECS, with_defaults
-from tests.simulation.scenarios.test_cluster_bank_commands import BANK, PARENT, POLICY
 from tests.simulation.support.shared_cluster import SPEC
 from tests.simulation.support.shell import Shell
-import pytest
-import shutil
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[3] / "docs"
 BACKUP = "VolumeBackup"
 NAMESPACES = ["gone", "shop", "team"]
 

@@ -2,13 +2,14 @@
 
 from dataclasses import replace
 
+import pytest
+
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ports.jobs import GcEnded
 from tests.simulation.support.shared_cluster import SPEC, SharedCluster
-import pytest
 
 PARENT, BANK, POLICY, BACKUP = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy", "VolumeBackup"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}, "deletionPolicy": "Delete"}

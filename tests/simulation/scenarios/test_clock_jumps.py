@@ -3,13 +3,14 @@
 from datetime import timedelta
 from functools import partial
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
-from tests.simulation.support.clock import DAY, HOUR, MINUTE, START
 from tests.simulation.scenarios.test_cluster_bank import BACKUP, BANK, PARENT, POLICY
+from tests.simulation.support.clock import DAY, HOUR, MINUTE, START
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 
 def prepare(clock, folder):

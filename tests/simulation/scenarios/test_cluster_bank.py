@@ -2,12 +2,13 @@
 
 from collections import Counter
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, pvc_path
 from tests.simulation.support.clock import HOUR
 from tests.simulation.support.shared_cluster import SPEC, SharedCluster
-import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"

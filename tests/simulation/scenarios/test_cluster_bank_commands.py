@@ -5,6 +5,7 @@ import json
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
+import pytest
 import urllib3
 import yaml
 
@@ -12,7 +13,6 @@ from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path,
 from tests.fakes.s3_server import serving
 from tests.simulation.support.clock import DAY
 from tests.simulation.support.shared_cluster import SPEC, SharedCluster
-import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 OPERATOR = {
@@ -33,7 +33,7 @@ class Terminal(SharedCluster):
         serve = urllib3.PoolManager.urlopen
 
         def authorize(pool, verb, address, **options):
-            if urlsplit(address).hostname == "127.0.0.1":  # the S3 server of a scene
+            if urlsplit(address).hostname == "127.0.0.1":  # the S3 server of a scenario
                 return serve(pool, verb, address, **options)
             path = urlsplit(address).path
             answer = self.answers.get(path)

@@ -11,9 +11,9 @@ from cinderbank.kube.summaries import summarize
 from cinderbank.ui.actions import RestoreForm
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.mutations import MUTATIONS
-from tests.simulation.support.cluster import copied
 from tests.simulation.scenarios.test_cluster_bank import PARENT, POLICY, RESTORE
 from tests.simulation.scenarios.test_cluster_bank import prepare as prepare_cluster
+from tests.simulation.support.cluster import copied
 
 
 def prepare(clock, folder):

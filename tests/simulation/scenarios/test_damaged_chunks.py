@@ -5,8 +5,8 @@ import json
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
-from tests.simulation.support.clock import MINUTE
 from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, Shop
+from tests.simulation.support.clock import MINUTE
 
 
 def prepare(clock, folder):

@@ -1,19 +1,20 @@
 """Scenarios with `rollback --delta` and `standby --delta`, at a site that has the shop's volumes from a failover."""
 
-from functools import partial
+from functools import partial, wraps
+
+import pytest
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import Conflict, Forbidden, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, JobFailed
 from cinderbank.kube.paths import namespace_path
 from cinderbank.runs.intents import PARENT_TAG, STANDBY_TAG
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
+from tests.simulation.scenarios.test_standby import AS_IS, CREATE, _at_every_effect, _back_up, _contents, _data, _synced
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.recovery_site import STANDBY, RecoverySite
-from tests.simulation.scenarios.test_standby import AS_IS, CREATE, _at_every_effect, _back_up, _contents, _data, _synced
-import pytest
+from tests.simulation.support.shop import Shop
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -21,7 +22,7 @@ prepare = Shop
 ROLLBACK = "rollback", "-l", "app=db", "--yes"
 
 
-def _at_sites(sites, scene):
+def _at_sites(sites, scenario):
     def start(shop, transport, release):
         site = RecoverySite(shop.team, transport)
         site.cloud.flattens_clones = release != "Zed"
@@ -30,9 +31,10 @@ def _at_sites(sites, scene):
         for each in old:
             each.content, each.bootable, each.image_metadata = "old", True, {"os_distro": "old"}
         _back_up(shop)
-        scene(shop, site, old)
+        scenario(shop, site, old)
         assert [each.content for each in old] == ["old", "old"] and not site.violations
 
+    @wraps(scenario)
     def play(shop):
         for transport, release in sites:
             in_fork(partial(start, shop, transport, release))

@@ -15,13 +15,13 @@ from cinderbank.kube.paths import pvc_path
 from tests.fakes.ceph import configured_cluster
 from tests.fakes.s3_server import serving
 from tests.simulation.scenarios import test_cluster_bank_commands
-from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.scenarios.test_cluster_bank_commands import PARENT, POLICY
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import _SerialExecutor
+from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.isolation_site import CheckedJobs
+from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.site import KEYSTONE, SETTINGS
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[3] / "docs"
 BACKUP = "VolumeBackup"
 
 
@@ -55,7 +55,7 @@ def _follow(site, block, **variables):
 
 
 def _become_site_b(site, bank):
-    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
     site.new_cluster()
     site.cloud.volumes.clear()
     site.add_secret(site.operator_namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
@@ -170,7 +170,7 @@ def test_a_rehearsal_and_its_clean_up_leave_the_standby(site):
     ceph = {"name": "main", "authURL": KEYSTONE, "namespaces": [site.operator_namespace], "allowHTTP": True}
     ceph["directory"] = str(configured_cluster(site.folder / "ceph", KEYSTONE).directory)
     site.settings, site.job_runner = SETTINGS | {"CINDERBANK_CEPH_CLUSTERS": json.dumps([ceph])}, CheckedJobs
-    site.require = site.check_access = lambda *_: None  # the isolation of teams has its own scenes
+    site.require = site.check_access = lambda *_: None  # the isolation of teams has its own scenarios
     site.received, site.job_seconds = [], 1
     _become_site_b(site, {"accessMode": "ReadOnly", "s3": {"bucket": "bucket"}})
     with _reachable_bucket(site):

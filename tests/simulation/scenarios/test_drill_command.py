@@ -7,6 +7,8 @@ from collections import Counter
 from functools import partial
 from itertools import count
 
+import pytest
+
 from cinderbank.api.view import VolumeRestore
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.option_types import ClusterOptions
@@ -16,11 +18,10 @@ from cinderbank.errors import Forbidden
 from cinderbank.facts import GIB
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.policy.volume_selection import REQUESTED_DRILL_LABEL
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_cluster_bank_commands import PARENT, POLICY, Terminal
-from tests.simulation.support.forks import in_fork
 from tests.simulation.scenarios.test_documented_procedures import _blocks, _follow
-import pytest
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.forks import in_fork
 
 ALL_GOOD = {"team/data": "Passed", "team/logs": "Passed", "shop/data": "Passed", "shop/scratch": "Excluded"}
 

@@ -5,19 +5,21 @@ import random
 import re
 from contextlib import contextmanager
 
+import pytest
+
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BATCH_TAG
 from cinderbank.ui.lists import build_lists
 from tests.fakes.s3_server import serving
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, UNDO, Shop
-from tests.simulation.support.one_team.pvc_events import BY_LABEL
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, UNDO
 from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.cluster import copied
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import POLICY, OtherSite, run_policy
-import pytest
+from tests.simulation.support.one_team.pvc_events import BY_LABEL
+from tests.simulation.support.shop import Shop
 
 prepare = Shop
 PROTECT = ("init", "--failover-from=lost", "--site=site-b")

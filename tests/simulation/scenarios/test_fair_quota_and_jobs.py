@@ -4,6 +4,8 @@ from collections import Counter
 from datetime import timedelta
 from functools import partial
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.app import Operator
 from cinderbank.errors import Unavailable
@@ -14,7 +16,6 @@ from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
 from tests.simulation.support.site import OnFakes
-import pytest
 
 PARENT, BANK, BACKUP, RESTORE = "ClusterBackupBank", "BackupBank", "VolumeBackup", "VolumeRestore"
 PVCS = {"team": 6, "shop": 2, "wiki": 2}

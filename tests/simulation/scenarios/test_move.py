@@ -6,6 +6,8 @@
 import json
 from functools import partial
 
+import pytest
+
 from cinderbank.client.advice import is_reserved
 from cinderbank.client.files import manifests
 from cinderbank.client.volumes.objects import to_cached_object
@@ -20,7 +22,6 @@ from tests.simulation.support.control_plane import PODS
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.one_team.other_site import printed_commands
 from tests.simulation.support.two_sites import DB, TwoSites
-import pytest
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -56,7 +57,7 @@ def prepare(clock, folder):
     b.write("last at B")
     sites.runs("suspend -A --context a")
     sites.scale(0, a, b)
-    sites.runs(f"{BACK} -A --dry-run")  # all scenes share the imports
+    sites.runs(f"{BACK} -A --dry-run")  # all scenarios share the imports
     return sites
 
 

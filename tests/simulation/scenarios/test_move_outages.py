@@ -1,16 +1,17 @@
-"""Scenarios of `cinderbank move` while a service is down. They begin as those of move.py."""
+"""Scenarios of `cinderbank move` while a service is down. They begin as those of test_move.py."""
 
 import random
 from functools import partial
 
+import pytest
+
 from cinderbank.errors import KubeAuthRefused
 from cinderbank.kube.paths import pvc_path
 from tests.simulation.scenarios import test_move
+from tests.simulation.scenarios.test_move import ALL, TEAM, _has_moved, _reserve_at_a
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.forks import in_fork
-from tests.simulation.scenarios.test_move import ALL, TEAM, _has_moved, _reserve_at_a
 from tests.simulation.support.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
-import pytest
 
 pytestmark = pytest.mark.timeout(1800)
 

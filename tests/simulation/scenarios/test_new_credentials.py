@@ -2,8 +2,8 @@
 
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.paths import object_path, secret_path
-from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BACKUP, Shop
+from tests.simulation.support.clock import HOUR, MINUTE
 
 
 def prepare(clock, folder):

@@ -4,9 +4,9 @@ import json
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path
+from tests.simulation.scenarios.test_policy_commands import Scene
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.messages import mentions
-from tests.simulation.scenarios.test_policy_commands import Scene
 
 PLAN_ALL = "restore --all-volumes --site site-a --dry-run"
 

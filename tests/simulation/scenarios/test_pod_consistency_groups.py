@@ -1,5 +1,7 @@
 """Scenarios of PVCs that share a Pod: `data` and `wal` belong to one database, and `files` to another application."""
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
@@ -12,7 +14,6 @@ from tests.simulation.support.control_plane import PODS
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.isolation_cases import OWN_BANK, OWN_CLOUD
 from tests.simulation.support.shared_cluster import SECRETS, SharedCluster
-import pytest
 
 PARENT, POLICY, BACKUP = "ClusterBackupBank", "VolumeBackupPolicy", "VolumeBackup"
 PVCS = ("data", "wal", "files")

@@ -1,9 +1,9 @@
 """Scenarios of PVCs that are populated from a policy after their Pod has changed: `data`, `wal` and `index`."""
 
 from cinderbank.kube.paths import pvc_path
-from tests.simulation.support.clock import MINUTE
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
 from tests.simulation.scenarios.test_pod_consistency_groups import POLICY, _back_up, _start_pod, _stop_pods
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
+from tests.simulation.support.clock import MINUTE
 
 PVCS = ("data", "wal", "index")
 NO_PVC = {"persistentVolumeClaims": {"matchLabels": {"app": "none"}}}

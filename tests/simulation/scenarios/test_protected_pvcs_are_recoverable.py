@@ -3,14 +3,13 @@
 The default policy runs every two hours, and its objective is three hours.
 """
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed
 from cinderbank.ports.jobs import BackupTransfer
-from tests.simulation.support.clock import MINUTE
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster, _SerialExecutor
-from tests.simulation.support.control_plane import PODS
 from tests.simulation.scenarios.test_protection_status import (
     BACKUP,
     BANK,
@@ -29,11 +28,14 @@ from tests.simulation.scenarios.test_protection_status import (
     _runs,
     _with_hooks,
 )
-import pytest
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
+from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.control_plane import PODS
+from tests.simulation.support.serial_executor import SerialExecutor
 
 
 def prepare(clock, folder):
-    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
     return _populate(RecoveryCluster(clock, folder))
 
 

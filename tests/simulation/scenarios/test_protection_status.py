@@ -1,9 +1,11 @@
 """Scenarios of what "protected" means under a ClusterBackupBank: which backups count, and the default policy as a floor.
 
-The objective is three hours and the default policy runs every two, so that a scene lasts hours instead of days.
+The objective is three hours and the default policy runs every two, so that a scenario lasts hours instead of days.
 """
 
 from datetime import timedelta
+
+import pytest
 
 from cinderbank.facts import JobFailed
 from cinderbank.kube.hooks import ANNOTATION
@@ -14,7 +16,6 @@ from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.control_plane import CLASSES
 from tests.simulation.support.isolation_cases import DATABASE, HOOK, OWN_BANK, OWN_CLOUD
 from tests.simulation.support.shared_cluster import SECRETS, SharedCluster
-import pytest
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"

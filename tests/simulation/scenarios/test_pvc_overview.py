@@ -4,13 +4,14 @@ import json
 import re
 import shlex
 
+import pytest
+
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from tests.simulation.scenarios import test_cluster_bank_commands
-from tests.simulation.support.clock import MINUTE
 from tests.simulation.scenarios.test_cluster_bank_commands import OPERATOR
 from tests.simulation.scenarios.test_cluster_bank_ui_and_metrics import _lists
+from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 
 def prepare(clock, folder):

@@ -1,9 +1,10 @@
 """Scenarios in which a bank silently loses data, under the default settings of a ClusterBackupBank."""
 
-from cinderbank.api.view import AnyKind
-from tests.simulation.support.clock import DAY, MINUTE
-from tests.simulation.scenarios.test_reused_namespace_names import Names
 import pytest
+
+from cinderbank.api.view import AnyKind
+from tests.simulation.scenarios.test_reused_namespace_names import Names
+from tests.simulation.support.clock import DAY, MINUTE
 
 
 def prepare(clock, folder):

@@ -4,6 +4,8 @@ import random
 from functools import partial
 from itertools import product
 
+import pytest
+
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.cli.exit_codes import REFUSED
 from cinderbank.errors import AuthRefused, Forbidden, Unavailable
@@ -14,7 +16,6 @@ from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.site import Site
 from tests.simulation.support.team import DISKS, Team
-import pytest
 
 BANK, BACKUP, POLICY, RESTORE = "BackupBank", "VolumeBackup", "VolumeBackupPolicy", "VolumeRestore"
 CLOUD = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}}

@@ -6,10 +6,10 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.model import API_VERSION
-from tests.simulation.support.one_team import events
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
-from tests.simulation.support.one_team.driver import Life
 from tests.simulation.support.messages import mentions
+from tests.simulation.support.one_team import events
+from tests.simulation.support.one_team.driver import Life
 
 PLACES = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}, "bankRef": {"name": "main"}}
 

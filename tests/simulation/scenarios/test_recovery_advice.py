@@ -1,12 +1,13 @@
 """Scenarios of what the commands around a cluster's recovery report and advise."""
 
+import pytest
+
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import PARENT
+from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import CLASSES, DRIVER
-import pytest
 
 prepare = test_recovery_of_all_namespaces.prepare
 

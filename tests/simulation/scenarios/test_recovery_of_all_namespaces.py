@@ -2,29 +2,21 @@
 
 import base64
 import json
-from concurrent.futures import Executor, Future
+
+import pytest
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
 from cinderbank.mappings import deep_merge
 from tests.simulation.support.clock import DAY, HOUR
+from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import SECRETS, SPEC
 from tests.simulation.support.two_clusters import ReplaceableCluster
-import pytest
 
 PARENT, BACKUP, RESTORE = "ClusterBackupBank", "VolumeBackup", "VolumeRestore"
 DATA = {("shop", "data"): "prices", ("team", "data"): "orders", ("team", "logs"): "lines"}
 COMMAND = ("restore", "--all-pvcs", "--all-namespaces")
-
-
-class _SerialExecutor(Executor):
-    """The simulated operator works while a command sleeps, which only one thread may do."""
-
-    def submit(self, call):
-        future = Future()
-        future.set_result(call())
-        return future
 
 
 class RecoveryCluster(ReplaceableCluster):
@@ -52,7 +44,7 @@ class RecoveryCluster(ReplaceableCluster):
 
 def prepare(clock, folder):
     site = RecoveryCluster(clock, folder)
-    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
     for key, content in DATA.items():
         site.add_pvc(*key, content)
     site.install()

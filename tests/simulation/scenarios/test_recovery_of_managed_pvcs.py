@@ -5,6 +5,8 @@ import random
 from dataclasses import replace
 from functools import partial
 
+import pytest
+
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, pvc_path
 from cinderbank.lineage import PVC_METADATA_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TAG
@@ -18,7 +20,6 @@ from tests.simulation.support.control_plane import PODS
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.site import Site
 from tests.simulation.support.team import Team
-import pytest
 
 RECORD = (OWNER_TAG, CONTROLLED_TAG, MANAGER_TAG)
 INSTANCE = "app.kubernetes.io/instance"
@@ -39,7 +40,7 @@ HELM = {"labels": {MANAGED_BY: "Helm"}, "annotations": {"meta.helm.sh/release-na
 
 
 class Scene:
-    """The policy `db` selects the PVCs that a scene adds. The data of each is its name."""
+    """The policy `db` selects the PVCs that a scenario adds. The data of each is its name."""
 
     def __init__(self, clock, folder):
         self.site = Site(clock, random.Random(1), folder)

@@ -1,14 +1,15 @@
-"""Scenarios of the runbook's command while a service is down. They begin as those of cluster_restore.py."""
+"""The runbook's command while a service is down. Its site is that of test_recovery_of_all_namespaces.py."""
 
 import random
 from functools import partial
 
+import pytest
+
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import COMMAND, DATA
+from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.outages import SERVICES, api_server_is_down, cinder_is_down, random_seconds, store_is_down
-import pytest
 
 pytestmark = pytest.mark.timeout(1800)
 

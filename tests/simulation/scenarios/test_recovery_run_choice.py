@@ -10,13 +10,13 @@ from functools import partial
 from cinderbank import lineage
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.control_plane import PODS, STATEFUL_SETS
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import OtherSite
 from tests.simulation.support.recovery_site import RecoverySite
+from tests.simulation.support.shop import Shop
 
 RUNBOOK = "restore --all-pvcs --site=site-a --same-run --yes --wait"
 

@@ -3,6 +3,7 @@
 import json
 from collections import Counter
 
+import pytest
 import requests
 
 from cinderbank.client.advice import has_failed, is_reserved, is_stalled
@@ -11,11 +12,10 @@ from cinderbank.kube.paths import namespace_path, object_path, persistent_volume
 from cinderbank.mappings import deep_merge
 from cinderbank.size_format import format_binary_size
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RESTORE
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.shared_cluster import SECRETS, SPEC
 from tests.simulation.support.two_sites import CinderApi
-import pytest
 
 prepare = test_recovery_of_all_namespaces.prepare
 
@@ -252,7 +252,9 @@ def test_a_volume_that_is_given_to_another_pvc_stays_and_the_repeat_restores_it_
 @pytest.mark.sweep
 def test_a_plan_says_if_every_namespace_is_excluded(site):
     site.fail_over()
-    done = site.command(*test_recovery_of_all_namespaces.COMMAND, "--dry-run", "--exclude-namespace=shop", "--exclude-namespace=team")
+    done = site.command(
+        *test_recovery_of_all_namespaces.COMMAND, "--dry-run", "--exclude-namespace=shop", "--exclude-namespace=team"
+    )
     assert done.code == 64 and "leaves out every namespace" in done.text, done.text
 
 

@@ -4,8 +4,8 @@ import re
 
 from cinderbank.kube.paths import pvc_path
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
 
 RUNBOOK = ("--cluster-bank=cluster", "--site=site-a", "--same-run", "--yes", "--wait")
 REBUILT = {key: f"{content} of the rebuilt cluster" for key, content in DATA.items()}

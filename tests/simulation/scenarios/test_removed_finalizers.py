@@ -2,11 +2,12 @@
 
 from copy import deepcopy
 
+import pytest
+
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 BACKUP, RESTORE = "VolumeBackup", "VolumeRestore"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}}

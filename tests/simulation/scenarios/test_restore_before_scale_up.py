@@ -3,13 +3,14 @@
 import re
 import shlex
 
+import pytest
+
 from cinderbank.kube.paths import pvc_path
 from cinderbank.mappings import deep_merge
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS
 from tests.simulation.support.one_team.other_site import run_policy
-import pytest
+from tests.simulation.support.shop import Shop
 
 
 def prepare(clock, folder):

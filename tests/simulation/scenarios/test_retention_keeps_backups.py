@@ -1,13 +1,14 @@
 """Scenarios in which a requested run, a rollback or a team's policy must not cost a backup."""
 
+import pytest
+
 from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
 from cinderbank.bank.metadata.state import read_live_commit
 from cinderbank.kube.paths import object_path
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_cluster_bank import BACKUP, PARENT, POLICY, RESTORE
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.shared_cluster import SECRETS, SPEC
-import pytest
 
 RUNBOOK = "restore --all-pvcs --all-namespaces --cluster-bank cluster --site site-a --same-run --yes --wait"
 NOW = "schedule --name cluster --now -n team"

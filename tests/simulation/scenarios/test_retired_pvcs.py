@@ -2,15 +2,16 @@
 
 import json
 
+import pytest
+
 from cinderbank.kube.paths import namespace_path, pvc_path
 from tests.fakes.ceph import configured_cluster
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import COMMAND, DATA, PARENT
-from tests.simulation.support.recovery_site import DirectJobs
 from tests.simulation.scenarios.test_recovery_speed import _volume_path
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.recovery_site import DirectJobs
 from tests.simulation.support.site import KEYSTONE, SETTINGS
-import pytest
 
 RETIRED = {("shop", "archive"): "old prices", ("team", "cache"): "old orders"}
 POLICY, STANDBY = "VolumeBackupPolicy", "VolumeStandby"

@@ -3,16 +3,18 @@
 import json
 import threading
 
+import pytest
+
 from cinderbank.api.bank_status import SYNC_ANNOTATION
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from tests.fakes import s3_server
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_cluster_bank_commands import Terminal
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RecoveryCluster, _SerialExecutor
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RecoveryCluster
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import SECRETS
-import pytest
 
 PARENT, BANK, RESTORE, POLICY = "ClusterBackupBank", "BackupBank", "VolumeRestore", "VolumeBackupPolicy"
 RUNBOOK = "restore --all-pvcs --all-namespaces --cluster-bank cluster --same-run --yes --wait"
@@ -75,7 +77,7 @@ class Names(Terminal, RecoveryCluster):
 
 def prepare(clock, folder):
     site = Names(clock, folder)
-    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
     for key, content in DATA.items():
         site.add_pvc(*key, content)
     site.install()

@@ -1,9 +1,10 @@
 """Scenarios of rollbacks of `team/data` and `team/wal`, whose policy has hooks. Their backups have `first` and `second`."""
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.two_sites import TwoSites
-import pytest
 
 ROLLBACK = "rollback --context a -n team -l app=db --yes"
 

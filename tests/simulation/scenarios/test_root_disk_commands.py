@@ -3,6 +3,8 @@
 import json
 from dataclasses import replace
 
+import pytest
+
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.client.volumes.objects import to_cached_object
@@ -11,7 +13,6 @@ from cinderbank.ui.lists import build_lists
 from cinderbank.ui.protection import BackUp, Protect
 from tests.simulation.scenarios import test_root_disk_policies
 from tests.simulation.scenarios.test_root_disk_policies import POLICY
-import pytest
 
 prepare = test_root_disk_policies.prepare
 

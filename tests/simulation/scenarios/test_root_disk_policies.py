@@ -2,12 +2,13 @@
 
 from dataclasses import replace
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.lineage import root_disk_id
 from tests.simulation.support.clock import HOUR
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
-import pytest
 
 POLICY = "VolumeBackupPolicy"
 

@@ -7,6 +7,8 @@ from datetime import timedelta
 from itertools import count
 from unittest.mock import patch
 
+import pytest
+
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
 from cinderbank.kube.paths import object_path
 from tests.fakes.cloud import Snapshot
@@ -14,7 +16,6 @@ from tests.fakes.compute_api import ComputeApi
 from tests.fakes.small_cloud import RestoringCloud
 from tests.simulation.scenarios import test_root_disk_policies
 from tests.simulation.scenarios.test_root_disk_commands import _cli, _run
-import pytest
 
 ALL = "restore --server * --all-volumes --create-server --flavor small --yes"
 PLAN = ALL.replace("--yes", "--dry-run")

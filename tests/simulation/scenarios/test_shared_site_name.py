@@ -9,10 +9,10 @@ from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
+from tests.simulation.scenarios.test_rebuilt_cluster import PLACES, Scene
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.cluster import serve
 from tests.simulation.support.messages import mentions
-from tests.simulation.scenarios.test_rebuilt_cluster import PLACES, Scene
 from tests.simulation.support.one_team.second_cluster import SecondCluster
 
 KEEP_ONE = dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1}

@@ -5,10 +5,11 @@ import json
 from unittest.mock import patch
 
 from cinderbank.runs.intents import is_temporary
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, Shop
+from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE
+from tests.simulation.scenarios.test_standby import _back_up, _change, _data, _synced, _with_each_transport
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.recovery_site import STANDBY
-from tests.simulation.scenarios.test_standby import _back_up, _change, _data, _synced, _with_each_transport
+from tests.simulation.support.shop import Shop
 
 prepare = Shop
 

@@ -1,14 +1,15 @@
 """Scenarios of docs/staging.md, docs/rename-namespace.md and docs/stolen-token.md: what they claim about later days and
 later recoveries. tests/e2e/test_cluster_bank_tasks.py runs their commands."""
 
+import pytest
+
 from cinderbank.bank import layout
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.mappings import deep_merge
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
-from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import PARENT
+from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.shared_cluster import SPEC
-import pytest
 
 
 def prepare(clock, folder):

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
@@ -9,11 +11,11 @@ from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path
 from cinderbank.mappings import deep_merge
 from tests.fakes.replicated_store import ReplicatedStore
+from tests.simulation.scenarios.test_recovery_of_all_namespaces import BACKUP, PARENT, RecoveryCluster
 from tests.simulation.support.clock import DAY, MINUTE
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import BACKUP, PARENT, RecoveryCluster, _SerialExecutor
 from tests.simulation.support.messages import mentions
+from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import Prefix
-import pytest
 
 BANK = "BackupBank"
 DATABASE = {"matchLabels": {"app": "db"}}
@@ -90,7 +92,7 @@ def _data(text):
 
 def prepare(clock, folder):
     site = _Cluster(clock, folder)
-    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
     for key, content in _data("first").items():
         site.add_pvc(*key, content, DATABASE["matchLabels"])
     site.install(**MANIFEST)

@@ -2,8 +2,10 @@
 
 import json
 import random
-from functools import partial
+from functools import partial, wraps
 from itertools import count
+
+import pytest
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.client.volumes.objects import to_cached_object
@@ -11,14 +13,13 @@ from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ui.lists import build_lists
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
 from tests.simulation.support.clock import DAY, MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import run_policy
-from tests.simulation.support.recovery_site import STANDBY, RecoverySite
 from tests.simulation.support.one_team.second_cluster import restore_objects
-import pytest
+from tests.simulation.support.recovery_site import STANDBY, RecoverySite
+from tests.simulation.support.shop import Shop
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -48,11 +49,12 @@ def _ready(shop, transport="Device"):
     return site
 
 
-def _with_each_transport(scene):
+def _with_each_transport(scenario):
+    @wraps(scenario)
     def play(shop):
         for transport in ("Ceph", "Device"):
             print(transport)
-            in_fork(lambda transport=transport: scene(shop, _ready(shop, transport)))
+            in_fork(lambda transport=transport: scenario(shop, _ready(shop, transport)))
 
     return play
 

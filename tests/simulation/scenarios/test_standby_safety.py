@@ -4,14 +4,9 @@ import json
 import re
 from functools import partial
 
+import pytest
+
 from cinderbank.api.view import VolumeRestore
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
-from tests.simulation.support.clock import DAY, MINUTE
-from tests.simulation.support.cluster import copied
-from tests.simulation.support.control_plane import STATEFUL_SETS
-from tests.simulation.support.forks import in_fork
-from tests.simulation.support.one_team.other_site import run_policy
-from tests.simulation.support.recovery_site import STANDBY, RecoverySite
 from tests.simulation.scenarios.test_standby import (
     AS_IS,
     CREATE,
@@ -24,7 +19,13 @@ from tests.simulation.scenarios.test_standby import (
     _ready,
     _synced,
 )
-import pytest
+from tests.simulation.support.clock import DAY, MINUTE
+from tests.simulation.support.cluster import copied
+from tests.simulation.support.control_plane import STATEFUL_SETS
+from tests.simulation.support.forks import in_fork
+from tests.simulation.support.one_team.other_site import run_policy
+from tests.simulation.support.recovery_site import STANDBY, RecoverySite
+from tests.simulation.support.shop import Shop
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from cinderbank.api.suspension import SUSPEND_ANNOTATION
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.suspension import resume_backups, suspend_backups, suspended_site
@@ -10,13 +12,12 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.paths import kind_path, namespace_path
 from tests.simulation.scenarios import test_cluster_bank_commands
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_cluster_bank_commands import BANK, PARENT, POLICY
 from tests.simulation.scenarios.test_cluster_bank_ui_and_metrics import _lists
-from tests.simulation.support.isolation_cases import OWN_BANK
-from tests.simulation.scenarios.test_pvc_overview import _states
 from tests.simulation.scenarios.test_protection_status import IN_OWN_BANK, OF_THE_DATABASE, _add_own_bank, _counts
-import pytest
+from tests.simulation.scenarios.test_pvc_overview import _states
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.isolation_cases import OWN_BANK
 
 prepare = test_cluster_bank_commands.prepare
 

@@ -1,11 +1,12 @@
 """Scenarios in which a team blocks its own running backups, which hold all the free quota, by changing its BackupBank."""
 
+import pytest
+
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.isolation_cases import OWN_BANK
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 BANK, BACKUP = "BackupBank", "VolumeBackup"
 OF_THE_PVC = {"source": {"persistentVolumeClaim": {"name": "data"}}}

@@ -2,18 +2,19 @@
 
 from functools import partial
 
+import pytest
+
 from cinderbank.bank import layout
 from cinderbank.jobs.job import GC
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.lineage import HOME_BANK_TAG
 from cinderbank.ports.jobs import BackupTransfer
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.scenarios.test_cluster_bank import BACKUP, BANK, PARENT, POLICY, RESTORE
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.isolation_cases import CLUSTER_CLOUD
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 SELECTED = {"matchExpressions": [{"key": "backup", "operator": "NotIn", "values": ["off"]}]}
 OF_DATA = {"source": {"persistentVolumeClaim": {"name": "data"}}}

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
+import pytest
 import websocket
 
 from cinderbank.client.files import manifests, temporary_pod
@@ -27,7 +28,6 @@ from tests.simulation.support.forks import in_fork
 from tests.simulation.support.job_controllers import JOBS, PlaneWithJobs
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 IMAGE = "registry.example.org/cinderbank:1"
 RESTORES = kind_path("VolumeRestore", "team")

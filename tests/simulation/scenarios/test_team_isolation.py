@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Conflict
 from cinderbank.kube.hooks import ANNOTATION
@@ -26,7 +28,6 @@ from tests.simulation.support.isolation_cases import (
     to_pvc,
 )
 from tests.simulation.support.isolation_site import CANARY, TwoTeams
-import pytest
 
 pytestmark = pytest.mark.timeout(1800)
 

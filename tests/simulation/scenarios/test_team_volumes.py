@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from tests.simulation.support.clock import MINUTE
@@ -9,7 +11,6 @@ from tests.simulation.support.control_plane import CLASSES
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.isolation_cases import BACKUP, RESTORE, STANDBY, of_pvc, to_pvc
 from tests.simulation.support.isolation_site import TwoTeams
-import pytest
 
 prepare = TwoTeams
 OVER_QUOTA = "NamespaceQuotaExceeded"

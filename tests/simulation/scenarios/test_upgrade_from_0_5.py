@@ -1,8 +1,9 @@
 """Scenarios in which today's operator takes over the cluster that version 0.5.0 has left (tests/golden/make_cluster.py)."""
 
+import pytest
+
 from tests.simulation.support.golden_cluster import take_over
 from tests.simulation.support.shared_cluster import SharedCluster
-import pytest
 
 POLICY, BACKUP = "VolumeBackupPolicy", "VolumeBackup"
 

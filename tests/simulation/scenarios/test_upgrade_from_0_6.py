@@ -1,8 +1,9 @@
 """Scenarios in which today's operator takes over the cluster that version 0.6.0 has left, with stand-in tags and ports."""
 
+import pytest
+
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
 from tests.simulation.support.golden_cluster import take_over
-import pytest
 
 DATA = {("shop", "table"): "second prices", ("shop", "log"): "second changes", ("team", "data"): "second orders"}
 

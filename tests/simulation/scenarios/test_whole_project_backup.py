@@ -4,15 +4,16 @@ import json
 from contextlib import contextmanager
 from dataclasses import replace
 
+import pytest
+
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.small_cloud import RestoringCloud
 from tests.simulation.scenarios import test_root_disk_policies
-from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.scenarios.test_root_disk_commands import _cli
 from tests.simulation.scenarios.test_root_disk_policies import POLICY
-import pytest
+from tests.simulation.support.clock import HOUR, MINUTE
 
 PROJECT = "--all-volumes --server * --root-disk"
 

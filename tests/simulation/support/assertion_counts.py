@@ -1,6 +1,6 @@
 """Counts how often each invariant is applied.
 
-Every `assert` in a module that the simulation imports from this folder is an invariant, so there is no list to maintain.
+Every `assert` in a module that the simulation imports from tests/simulation is an invariant, so there is no list to maintain.
 Write it so that it is reached only when there is a case to judge: `if case: assert holds`, not `assert not case or holds`.
 """
 
@@ -34,7 +34,7 @@ class CountingLoader(SourceFileLoader):
 class _Finder(PathFinder):
     @classmethod
     def find_spec(cls, name, path=None, target=None):
-        spec = super().find_spec(name, path, target) if name.startswith(f"{__package__}.") else None
+        spec = super().find_spec(name, path, target) if name.startswith("tests.simulation.") else None
         if spec:
             spec.loader = CountingLoader(name, spec.origin)
         return spec

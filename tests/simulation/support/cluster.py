@@ -254,7 +254,7 @@ def serve(cluster):
 
     def urlopen(pool, verb, address, body=None, **options):
         url = urlsplit(address)
-        if url.hostname == "127.0.0.1":  # the S3 server of a scene
+        if url.hostname == "127.0.0.1":  # the S3 server of a scenario
             return send(pool, verb, address, body=body, **options)
         try:
             status, text = 200, cluster.answer(verb, url.path, dict(parse_qsl(url.query)), json.loads(body or "{}"))

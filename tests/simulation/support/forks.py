@@ -1,4 +1,4 @@
-"""Runs a scene in a fork of a prepared site."""
+"""Runs a scenario in a fork of a prepared site."""
 
 import json
 import os

@@ -23,7 +23,17 @@ from tests.fakes.ceph import configured_cluster
 from tests.fakes.disk_images import vdi_of
 from tests.fakes.faults import Faults
 from tests.fakes.glance_images import FakeGlance
-from tests.simulation.support.isolation_cases import BACKUP, BANK, OWN_BANK, OWN_ENDPOINT, POLICY, RESTORE, STANDBY, of_pvc, to_pvc
+from tests.simulation.support.isolation_cases import (
+    BACKUP,
+    BANK,
+    OWN_BANK,
+    OWN_ENDPOINT,
+    POLICY,
+    RESTORE,
+    STANDBY,
+    of_pvc,
+    to_pvc,
+)
 from tests.simulation.support.jobs import Jobs, read
 from tests.simulation.support.recovery_site import DirectJobs
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, Prefix, SharedCluster

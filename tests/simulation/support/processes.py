@@ -1,9 +1,9 @@
-"""What the tests need to start lives and scenes. They cannot import them, because those replace the clock of a process."""
+"""What the tests need to start simulations and scenarios, which replace the clock and so need a process of their own."""
 
 import os
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 
 def environment(source=ROOT / "operator"):

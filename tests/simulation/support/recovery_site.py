@@ -10,11 +10,11 @@ from cinderbank.kube.paths import object_path, persistent_volume_path
 from cinderbank.ports.jobs import UpdateTransfer, job_volume
 from cinderbank.runs.intents import STANDBY_TAG
 from tests.fakes.ceph import configured_cluster
-from tests.simulation.support.one_team.pvc_events import BY_NAME
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import DRIVER, NODE, is_deleting
 from tests.simulation.support.jobs import Jobs, read
 from tests.simulation.support.one_team.other_site import OtherSite, protect
+from tests.simulation.support.one_team.pvc_events import BY_NAME
 from tests.simulation.support.site import KEYSTONE, SETTINGS
 from tests.simulation.support.team import SITE
 

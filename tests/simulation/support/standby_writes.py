@@ -25,10 +25,10 @@ from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.disk_images import vdi_of
 from tests.fakes.glance_images import FakeGlance
-from tests.simulation.scenarios.test_rollback_undo_and_reservation import Shop
 from tests.simulation.support.cached_functions import remember_results
 from tests.simulation.support.one_team.other_site import run_policy
 from tests.simulation.support.recovery_site import DirectJobs, RecoverySite
+from tests.simulation.support.shop import Shop
 
 KINDS = "VolumeStandby", "VolumeRestore"
 

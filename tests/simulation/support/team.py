@@ -30,7 +30,7 @@ from tests.fakes.quota import CINDER_DEFAULTS
 from tests.simulation.support.cluster import copied
 from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS
 
-SAMPLES = Path(__file__).parents[2] / "deploy/samples"
+SAMPLES = Path(__file__).parents[3] / "deploy/samples"
 SITE = "site-a"
 CLAIMS = {"data-db-0": ("Filesystem", "xfs"), "wal": ("Block", None)}
 PODS = ("db-0", "wal-0")

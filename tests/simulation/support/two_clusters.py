@@ -13,7 +13,7 @@ class ReplaceableCluster(SharedCluster):
     is_replaced = False
 
     def create(self, kind, namespace, name, spec, **metadata):
-        """Serve the bucket of a recovery site on loopback, because the CLI reads it. The server ends with the scene."""
+        """Serve the bucket of a recovery site on loopback, because the CLI reads it. The server ends with the scenario."""
         if kind == PARENT and (self.is_replaced or spec["bank"]["site"] != "site-a"):
             bucket = spec["bank"]["s3"]["bucket"]
             server = s3_server.S3Server(self.stores[bucket])

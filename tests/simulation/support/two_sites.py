@@ -17,9 +17,9 @@ from tests.fakes.ceph import configured_cluster
 from tests.fakes.cinder import FakeCinder
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.cluster import Killed, serve
-from tests.simulation.scenarios.test_recovery_of_all_namespaces import _SerialExecutor
 from tests.simulation.support.control_plane import STATEFUL_SETS
 from tests.simulation.support.recovery_site import DirectJobs
+from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
 from tests.simulation.support.site import KEYSTONE, SETTINGS
 from tests.unit.openstack.cloud import PROJECT, REQUEST_ID, Answer, Cloud, Request
@@ -162,7 +162,7 @@ class OneOfTwo(SharedCluster):
 
 class TwoSites:
     def __init__(self, clock, folder):
-        EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+        EXECUTOR_FACTORY.set(lambda _: SerialExecutor())
         self.clock = clock
         self.a, self.b = (OneOfTwo(clock, folder, letter) for letter in "ab")
         self.b.stores, self.a.beside = self.a.stores, [self.b]

@@ -24,7 +24,7 @@ USUAL_LAG_SECONDS = 0.3
 LONG_LAG_SECONDS = 8
 OUTAGE_SECONDS = 15
 LIST_SECONDS = 5
-"""These four are upper limits. The events of stale_events.py stop the watches for minutes."""
+"""These four are upper limits. The events of one_team/stale_watch_events.py stop the watches for minutes."""
 CHANCES = {"long lag": 0.03, "repeat": 0.03, "outage": 0.01, "periodic list": 0.004}
 """For each event."""
 

@@ -7,8 +7,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from cinderbank.ui.plans import Plans
-from tests.simulation.support.processes import environment
 from tests.rig.paths import CLONE
+from tests.simulation.support.processes import environment
 
 
 def test_each_deed_has_its_guards_and_its_effect() -> None:

@@ -1,7 +1,7 @@
-"""Lives one life and prints its events: `python -m tests.life SEED DAYS [EVENT ...]`.
+"""Simulates one team and prints the events: `python -m tests.simulation.support.one_team SEED DAYS [EVENT ...]`.
 
 With the names of events, only those happen, after DAYS days without events.
-`python -m tests.life SEED tour` runs the events of tour.py. The last line counts the situations and the invariants.
+`python -m tests.simulation.support.one_team SEED tour` runs the events of fixed_sequence.py. The last line counts the situations and the invariants.
 With `--current-views` at the end, the watches never lag, which shows whether a failure needs a stale view.
 """
 
@@ -22,8 +22,8 @@ gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 count_assertions()
 
-from tests.simulation.support.one_team.driver import Life  # noqa: E402
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402
+from tests.simulation.support.one_team.driver import Life  # noqa: E402
 from tests.simulation.support.one_team.fixed_sequence import STEPS, tour  # noqa: E402
 from tests.simulation.support.watches import Staleness  # noqa: E402
 

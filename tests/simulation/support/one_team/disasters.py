@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ports.jobs import BackupTransfer
-from tests.simulation.support.one_team.pvc_events import BY_NAME
+from tests.simulation.invariants.restores import pvc_volumes
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.one_team.other_site import POLICY, RUNBOOK, OtherSite, printed_commands, protect
+from tests.simulation.support.one_team.pvc_events import BY_NAME
 from tests.simulation.support.recovery_site import RecoverySite
-from tests.simulation.invariants.restores import pvc_volumes
 from tests.simulation.support.team import DISKS, MAX_RUNS_BACK, SITE
 
 APPS = ("db", "nightly")

@@ -5,13 +5,13 @@ import random
 from functools import partial
 from itertools import cycle
 
+from tests.simulation.invariants.one_team import Promises
+from tests.simulation.invariants.restores import RestoreInvariants
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.one_team.disasters import DISASTERS
 from tests.simulation.support.one_team.events import ACTS, TROUBLES, the_cluster_is_copied
-from tests.simulation.invariants.one_team import Promises
-from tests.simulation.invariants.restores import RestoreInvariants
-from tests.simulation.support.site import Site
 from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS
+from tests.simulation.support.site import Site
 from tests.simulation.support.team import Team
 
 NOTICE_SECONDS = 16 * MINUTE

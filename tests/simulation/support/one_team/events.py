@@ -13,13 +13,13 @@ from cinderbank.kube.paths import kind_path, object_path, pvc_path, secret_path
 from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
-from tests.simulation.support.one_team.pvc_events import CLAIM_ACTS
-from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.invariants.expiry import EXPIRY, NO_BACKLOG
-from tests.simulation.support.one_team.other_site import fail_over_and_back
 from tests.simulation.invariants.one_team import asking_for
-from tests.simulation.support.recovery_site import fail_over_to_a_standby
+from tests.simulation.support.clock import HOUR, MINUTE
+from tests.simulation.support.one_team.other_site import fail_over_and_back
+from tests.simulation.support.one_team.pvc_events import CLAIM_ACTS
 from tests.simulation.support.one_team.second_cluster import SecondCluster
+from tests.simulation.support.recovery_site import fail_over_to_a_standby
 from tests.simulation.support.team import DISKS, PODS, SITE
 
 # Acts. One that returns False is not possible now.

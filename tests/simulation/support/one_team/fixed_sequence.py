@@ -1,9 +1,8 @@
 """A short life with a fixed order of events, which applies every invariant. A new invariant may need a new event here."""
 
 from cinderbank.kube.paths import object_path
-from tests.simulation.support.one_team import pvc_events
-from tests.simulation.support.one_team import events
 from tests.simulation.support.clock import HOUR
+from tests.simulation.support.one_team import events, pvc_events
 from tests.simulation.support.one_team.disasters import DISASTERS
 from tests.simulation.support.one_team.other_site import protect
 from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 from cinderbank.bank.bank import StoredBank
 from cinderbank.kube.paths import object_path
 from cinderbank.mappings import deep_merge
-from tests.simulation.support.one_team.pvc_events import BY_LABEL, BY_NAME, run_despite_kills
+from tests.simulation.invariants.restores import SYNC_MAY_BEGIN, pvc_volumes
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.cluster import copied, serve
-from tests.simulation.invariants.restores import SYNC_MAY_BEGIN, pvc_volumes
+from tests.simulation.support.one_team.pvc_events import BY_LABEL, BY_NAME, run_despite_kills
 from tests.simulation.support.site import Site
 from tests.simulation.support.team import SITE, Backup
 

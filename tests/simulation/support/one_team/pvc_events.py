@@ -8,8 +8,8 @@ from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.ports.jobs import RestoreTransfer
-from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.invariants.expiry import NO_BACKLOG
+from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.jobs import JOB_SECONDS
 from tests.simulation.support.team import CLAIMS
 

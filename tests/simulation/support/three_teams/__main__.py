@@ -1,6 +1,7 @@
 """Runs one simulation and prints its events: `python -m tests.simulation.support.three_teams SEED COUNT|tour|EVENT...`.
 
-COUNT is a number of random events. `tour` is a fixed sequence, and so are the names of functions of acts.py, mishaps.py and life.py.
+COUNT is a number of random events. `tour` is a fixed sequence, and so are the names of functions of team_events.py,
+other_events.py and driver.py.
 The last line counts how often each invariant was evaluated.
 """
 

@@ -3,10 +3,9 @@
 import logging
 import random
 
-from tests.simulation.support.clock import DAY, HOUR, MINUTE
-from tests.simulation.support.three_teams import team_events
-from tests.simulation.support.three_teams import other_events
 from tests.simulation.invariants.three_teams import Invariants
+from tests.simulation.support.clock import DAY, HOUR, MINUTE
+from tests.simulation.support.three_teams import other_events, team_events
 from tests.simulation.support.three_teams.records import Records
 from tests.simulation.support.three_teams.site import (
     BACKUP,
@@ -127,7 +126,10 @@ class Life(logging.Handler):
 
     def draw(self, count):
         """As from a deck of cards. The acts that have the most variants are in it several times."""
-        deck = [*EVENTS.values(), *[team_events.imitates_children, team_events.writes_a_policy, the_operator_restarts] * 2]
+        deck = [
+            *EVENTS.values(),
+            *[team_events.imitates_children, team_events.writes_a_policy, the_operator_restarts] * 2,
+        ]
         events = []
         while len(events) < count:
             events += self.rng.sample(deck, len(deck))

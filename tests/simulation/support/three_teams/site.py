@@ -28,7 +28,7 @@ RESTORE = "VolumeRestore"
 UNRULY = "team"
 """The only namespace in which the control plane runs Pods and collects garbage."""
 LAB = "lab"
-"""The namespace of mishaps.py."""
+"""The namespace of other_events.py."""
 DATABASE = {"matchLabels": {"app": "db"}}
 EXCLUDED = {"backup": "none"}
 ORDERLY_PVCS = (("shop", "prices"), ("ledger", "tables"), ("ledger", "journal"))
