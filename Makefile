@@ -18,7 +18,7 @@ help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
 demo: ## Back up at site A, restore at site B and compare, on real OpenStack if it can run here (otherwise demo-quick)
-	@if $(PYTHON) -m tests.rig preflight demo; then kind=real; else kind=quick; fi; $(MAKE) --no-print-directory demo-$$kind
+	@if $(PYTHON) -m tests.environment preflight demo; then kind=real; else kind=quick; fi; $(MAKE) --no-print-directory demo-$$kind
 
 demo-real: .venv/ready
 	@$(VENV)/python -m tests.demo
@@ -28,7 +28,7 @@ demo-quick: .venv/ready ## Run the demo with two simulated clouds and a bank in 
 
 demo-down: ## Stop the demo and delete its data
 	rm -rf .demo
-	@test ! -e .rig || $(PYTHON) -m tests.rig down
+	@test ! -e .rig || $(PYTHON) -m tests.environment down
 
 test: .venv/ready ## Run lint, type and import checks and the core tests on fakes (four minutes, no root; SUITES= selects others)
 	@$(VENV)/python -m tests.suites $(or $(SUITES),quick)
@@ -48,7 +48,7 @@ measure-tests: .venv/ready ## Measure time and coverage of each test file, and c
 	@$(VENV)/python -m tests.measure
 
 bench: ## Benchmark against cinder-backup, restic, borg and others, and write docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1, ARGS=)
-	@$(PYTHON) -m tests.rig preflight bench
+	@$(PYTHON) -m tests.environment preflight bench
 	@$(MAKE) --no-print-directory .venv/ready
 	@$(VENV)/uv sync --locked --quiet --inexact --group bench
 	@$(VENV)/python -m tests.bench $(PARTS) $(if $(QUICK),--quick) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ARGS)
@@ -61,17 +61,17 @@ crds: .venv/ready ## Generate crds/ and the reference of the custom resources fr
 
 manifest: .venv/ready ## Copy the version from pyproject.toml, and render deploy/cinderbank.yaml from the chart
 	@$(VENV)/python deploy/version.py
-	@HELM=$$($(VENV)/python -m tests.rig.helm) && HELM=$$HELM $(VENV)/python deploy/render.py
+	@HELM=$$($(VENV)/python -m tests.environment.helm) && HELM=$$HELM $(VENV)/python deploy/render.py
 
 up: ## Start the test environment (about a minute once built)
-	@$(PYTHON) -m tests.rig preflight up
-	@$(PYTHON) -m tests.rig up
+	@$(PYTHON) -m tests.environment preflight up
+	@$(PYTHON) -m tests.environment up
 
 down: ## Stop the test environment and remove its state
-	@$(PYTHON) -m tests.rig down
+	@$(PYTHON) -m tests.environment down
 
 status: ## Show which services of the test environment are running
-	@$(PYTHON) -m tests.rig status
+	@$(PYTHON) -m tests.environment status
 
 image: ## Build the container image (buildah or docker)
 	@deploy/image/build.sh

@@ -16,7 +16,7 @@ import urllib.request
 import zipfile
 from pathlib import Path
 
-from tests.rig.paths import CLONE, cache
+from tests.environment.paths import CLONE, cache
 
 
 class NoUv(Exception):

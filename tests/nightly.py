@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests import suite_output, suites
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 from tests.suite_output import Result
 from tests.tiers import SELECTIONS
 

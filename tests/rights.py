@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from tests.rig import kubernetes
-from tests.rig.rig import Rig
+from tests.environment import kubernetes
+from tests.environment.rig import Rig
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
 MANIFESTS = (

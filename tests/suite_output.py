@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 PROGRESS = re.compile(r"(?P<outcomes>[.sFExX]+) *\[ *(?P<percent>\d+)%\]")
 """A line of `pytest -q`."""

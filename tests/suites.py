@@ -16,7 +16,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 from tests.suite_output import Result, report, run, say
 from tests.tiers import GROUPS, SELECTIONS, TIERS
 
@@ -26,7 +26,7 @@ ON_ALL_CORES = ["-n", "auto", "--maxprocesses", "8", "--dist", "worksteal"]
 SIDE_BY_SIDE = ["-n", "3", "--dist", "loadgroup"]
 """Most of a test on real services is waiting for Cinder, so two cores keep three of them going."""
 SLOWEST = "--durations=10"
-RIG = [sys.executable, "-m", "tests.rig"]
+RIG = [sys.executable, "-m", "tests.environment"]
 
 
 def pytest(suite: str, *options: str) -> list[str]:
@@ -78,7 +78,7 @@ def environment() -> dict[str, str]:
 @contextmanager
 def built_meanwhile() -> Iterator[None]:
     """Build the CSI driver for `e2e-alone` and `pods` while the processors have nothing else to do. Once per machine."""
-    command = ["nice", "-n", "19", sys.executable, "-m", "tests.rig.gobuild"]
+    command = ["nice", "-n", "19", sys.executable, "-m", "tests.environment.gobuild"]
     # With its compilers, which a signal to the process alone would not reach.
     builds = subprocess.Popen(command, cwd=CLONE, env=environment(), stdout=subprocess.DEVNULL, start_new_session=True)
     with suppress(OSError):

@@ -48,8 +48,8 @@ from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
 from tests.bench.options import Options, parse
 from tests.bench.versions import CURRENT
-from tests.rig.paths import CLONE
-from tests.rig.progress import Progress
+from tests.environment.paths import CLONE
+from tests.environment.progress import Progress
 
 QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"

@@ -40,7 +40,7 @@ from tests.bench.names import (
 from tests.fakes import kube_server, s3_server
 from tests.fakes.kube import Object
 from tests.fakes.small_cloud import SmallCloud
-from tests.stage.operator_process import OperatorProcess
+from tests.fixtures.operator_process import OperatorProcess
 from tests.unit.openstack.cloud import Answer
 from tests.unit.policy.children import volume_id
 

@@ -15,8 +15,8 @@ from tests.bench.machine import describe
 from tests.bench.measurement import Measurement, PartResult
 from tests.bench.names import PROCESS_BEGAN, PROCESS_ENDED
 from tests.bench.options import Options
-from tests.rig.paths import CLONE
-from tests.rig.progress import Progress
+from tests.environment.paths import CLONE
+from tests.environment.progress import Progress
 
 ERROR_CHARS = 500
 

@@ -13,8 +13,8 @@ from tests.bench.bench import Done
 from tests.bench.cinder_backup_job import delete_volumes, poll
 from tests.bench.cost import Watch
 from tests.bench.names import BY_HAND
-from tests.stage.cloud import Content
-from tests.stage.site import Site
+from tests.fixtures.cloud import Content
+from tests.fixtures.site import Site
 
 
 class ByHandJob:

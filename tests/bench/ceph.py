@@ -25,14 +25,14 @@ from tests.bench.ground import SITE, new_namespace, operator_with
 from tests.bench.measurement import Measurement
 from tests.bench.peers import SEED, content, temporary_volume
 from tests.bench.rbd import RbdImage
-from tests.rig import apt
-from tests.rig.commands import run as run_command
-from tests.rig.openstack import ceph
-from tests.stage import devices
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, Stage
+from tests.environment import apt
+from tests.environment.commands import run as run_command
+from tests.environment.openstack import ceph
+from tests.fixtures import devices
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, Stage
 
 Pieces = Iterable[tuple[int, bytes]]
 

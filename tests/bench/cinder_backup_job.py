@@ -8,10 +8,10 @@ from typing import Any
 
 from tests.bench.bench import Done
 from tests.bench.cost import Watch
-from tests.rig.openstack.cinder_backup import BUCKET, service_name
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Cloud, until
-from tests.stage.site import Site
+from tests.environment.openstack.cinder_backup import BUCKET, service_name
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Cloud, until
+from tests.fixtures.site import Site
 
 LIMIT_SECONDS = 1800
 POLL_SECONDS = 0.25

@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.bench.cinder_backup_job import PeerFailed
-from tests.rig.openstack import installation
-from tests.rig.rig import Rig
+from tests.environment.openstack import installation
+from tests.environment.rig import Rig
 
-PROGRAM = Path(__file__).parents[1] / "rig/openstack/backup_driver.py"
+PROGRAM = Path(__file__).parents[1] / "environment/openstack/backup_driver.py"
 MALLOC = {"MALLOC_MMAP_MAX_": "0", "MALLOC_TRIM_THRESHOLD_": str(1 << 30)}
 """Or a third of the CPU goes into zeroing pages for its buffers of 50 MiB."""
 

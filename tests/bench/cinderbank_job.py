@@ -13,11 +13,11 @@ from tests.bench import names
 from tests.bench.bench import Done
 from tests.bench.cinder_backup_job import delete_volumes
 from tests.bench.cost import Watch
-from tests.rig import node
-from tests.stage.bucket import Bucket
-from tests.stage.namespace import TERMINAL, Object, condition, phase_of
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, backup, restore
+from tests.environment import node
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.namespace import TERMINAL, Object, condition, phase_of
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, backup, restore
 
 LIMIT_SECONDS = 1800
 

@@ -31,8 +31,8 @@ from tests.bench.cluster_site import (
     run_selected,
 )
 from tests.bench.versions import CURRENT, Version, baseline
+from tests.fixtures.namespace import Object, condition
 from tests.independent_reader.read_bank import Bank
-from tests.stage.namespace import Object, condition
 
 QUICK_PVC_COUNTS = (3, 30)
 COMPARED_ROUNDS = 3

@@ -19,12 +19,12 @@ from cinderbank.kube.jobs import TEMPLATE
 from tests.bench import names
 from tests.bench.forked_job import JOB_USER_AGENT, ForkServer
 from tests.bench.versions import Version
+from tests.environment.cluster import ApiError, Cluster
 from tests.fakes import s3_server
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.small_cloud import RestoringCloud
-from tests.rig.cluster import ApiError, Cluster
-from tests.stage import stand_in_node
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
+from tests.fixtures import stand_in_node
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
 from tests.ui.api_server import api_server
 from tests.unit.openstack.cloud import PROJECT, Answer, Request, Reset, Silence
 

@@ -34,11 +34,11 @@ from tests.bench.cluster_servers import (
 from tests.bench.cost import Look, machine_cpu_seconds
 from tests.bench.measurement import Measurement
 from tests.bench.versions import Version
+from tests.environment.paths import CLONE
 from tests.fakes import s3_server
-from tests.rig.paths import CLONE
-from tests.stage.namespace import GROUP, Object, secret
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
+from tests.fixtures.namespace import GROUP, Object, secret
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
 from tests.unit.policy.children import volume_id
 
 QUICK_SIZES = (2, 6)

@@ -23,7 +23,7 @@ from cinderbank.transfer.progress import ProgressMeter
 from tests.bench.commands_inputs import BLOCK_BYTES
 from tests.bench.commands_tools import OWNER, SITE, Cinderbank, Restic
 from tests.bench.local_store import LocalStore
-from tests.rig.s3 import BUCKET
+from tests.environment.s3 import BUCKET
 
 UPLOADS = 4
 

@@ -18,9 +18,9 @@ from tests.bench.commands_names import RELEASE
 from tests.bench.local_store import LocalStore
 from tests.bench.machine import SHA_INSTRUCTIONS, describe
 from tests.bench.versions import Version
-from tests.rig import conda
-from tests.rig.paths import cache
-from tests.rig.s3 import BUCKET
+from tests.environment import conda
+from tests.environment.paths import cache
+from tests.environment.s3 import BUCKET
 
 DISK = "disk"
 OWNER = "bench"

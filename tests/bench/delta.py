@@ -23,10 +23,10 @@ from tests.bench.peers import content, temporary_volume
 from tests.bench.rbd import RbdImage
 from tests.bench.standby import BANK, StandbyJob, backed_up, measure_restore
 from tests.bench.wire import Wire, wire
-from tests.stage import devices
-from tests.stage.cloud import MIB, Content, until
-from tests.stage.namespace import Object
-from tests.stage.site import Site, Stage, restore
+from tests.fixtures import devices
+from tests.fixtures.cloud import MIB, Content, until
+from tests.fixtures.namespace import Object
+from tests.fixtures.site import Site, Stage, restore
 
 CONTENT, QUICK_CONTENT = content(8, 100), content(1, 100)
 TRANSPORTS = {names.OWN_CEPH: "Auto", names.OWN: "Device"}

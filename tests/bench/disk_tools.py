@@ -30,9 +30,9 @@ from cinderbank.stores.s3.store import S3Store
 from tests.bench import names, shell
 from tests.bench.local_store import LocalStore
 from tests.bench.own_transfer import SITE, VOLUME
-from tests.rig import conda
-from tests.rig.paths import CLONE, cache
-from tests.rig.s3 import BUCKET
+from tests.environment import conda
+from tests.environment.paths import CLONE, cache
+from tests.environment.s3 import BUCKET
 
 RESTIC = "restic==0.18.1"
 RCLONE = "rclone==1.73.3"

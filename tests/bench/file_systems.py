@@ -5,7 +5,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.rig.debian_tree import Tree
+from tests.environment.debian_tree import Tree
 
 ROOT_OFFSET_BYTES = 64 << 20
 """Where the guest's disk has its root file system."""

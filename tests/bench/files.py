@@ -27,11 +27,11 @@ from tests.bench.local_store import LocalStore, local_store
 from tests.bench.measurement import Measurement
 from tests.bench.own_transfer import SITE
 from tests.bench.wire import wire
-from tests.rig import debian_tree
-from tests.rig.debian_tree import Tree
-from tests.rig.paths import CLONE
-from tests.rig.s3 import BUCKET
-from tests.stage.backed_up import back_up_image
+from tests.environment import debian_tree
+from tests.environment.debian_tree import Tree
+from tests.environment.paths import CLONE
+from tests.environment.s3 import BUCKET
+from tests.fixtures.backed_up import back_up_image
 
 MIB, GIB = 1 << 20, 1 << 30
 SMALL_FILE = "usr/lib/os-release"

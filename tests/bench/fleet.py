@@ -12,8 +12,8 @@ from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import SITE, running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.peers import content, temporary_volume
-from tests.stage import devices
-from tests.stage.site import Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.site import Site, Stage
 
 Job = CinderbankJob | CinderBackupJob
 

@@ -12,7 +12,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from cinderbank.cli import main
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 JOB_USER_AGENT = "bench-job"
 """Every request of a job has this User-Agent, so that the servers can count the operator's requests separately."""

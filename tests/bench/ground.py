@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from tests.bench.options import Options
-from tests.rig.paths import CLONE
-from tests.rig.rig import Rig, RigIsDown
-from tests.stage import devices
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, Stage
+from tests.environment.paths import CLONE
+from tests.environment.rig import Rig, RigIsDown
+from tests.fixtures import devices
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, Stage
 
 SITE = "a"
 GROUPS = {
@@ -114,5 +114,5 @@ def _stop_idle(rig: Rig) -> None:
 
 def _rig(*words: str, alone: bool = False) -> None:
     """`alone`: a second Ctrl-C of the terminal does not reach it."""
-    command = [sys.executable, "-m", "tests.rig", *words]
+    command = [sys.executable, "-m", "tests.environment", *words]
     subprocess.run(command, cwd=CLONE, check=True, start_new_session=alone)

@@ -9,7 +9,7 @@ from tests.bench.ground import SITE, running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.names import BY_SIZE, BY_USE, FULL, OWN, RESTORE
 from tests.bench.peers import content
-from tests.stage.site import Stage
+from tests.fixtures.site import Stage
 
 SIZES_USED_PERCENT = 5
 """Of the volumes of different sizes."""

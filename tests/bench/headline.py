@@ -16,8 +16,8 @@ from tests.bench.ground import SITE
 from tests.bench.measurement import Measurement
 from tests.bench.peers import temporary_volume
 from tests.bench.rbd import RbdImage
-from tests.stage import devices
-from tests.stage.site import Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.site import Site, Stage
 
 
 def run(bench: Bench, stage: Stage) -> None:

@@ -22,8 +22,8 @@ from tests.bench.disk_tools import CINDERBANK, RESTIC
 from tests.bench.measurement import Measurement
 from tests.bench.nights import installer
 from tests.bench.path import CASES, pieces
-from tests.rig import apt, conda
-from tests.rig.paths import CLONE, cache
+from tests.environment import apt, conda
+from tests.environment.paths import CLONE, cache
 
 TIB = 1 << 40
 SPARSE_PLACES = 512

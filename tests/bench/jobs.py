@@ -21,9 +21,9 @@ from tests.bench.measurement import Measurement
 from tests.bench.names import AS_JOBS, AS_PROCESSES, OWN
 from tests.fakes import s3_server
 from tests.fakes.small_cloud import SmallCloud
-from tests.stage.namespace import GROUP, Object, secret
-from tests.stage.site import Site, Stage
-from tests.stage.stand_in_node import node_for_jobs
+from tests.fixtures.namespace import GROUP, Object, secret
+from tests.fixtures.site import Site, Stage
+from tests.fixtures.stand_in_node import node_for_jobs
 from tests.unit.openstack.cloud import Answer, Request, Reset, Silence
 from tests.unit.policy.children import volume_id
 

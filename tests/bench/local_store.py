@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.relay import LOOPBACK
-from tests.rig import conda, loopback, pki
-from tests.rig.paths import cache
-from tests.rig.s3 import BUCKET, Store
-from tests.rig.s3_servers import MINIO, ROOT_KEYS
-from tests.stage.bucket import Bucket
+from tests.environment import conda, loopback, pki
+from tests.environment.paths import cache
+from tests.environment.s3 import BUCKET, Store
+from tests.environment.s3_servers import MINIO, ROOT_KEYS
+from tests.fixtures.bucket import Bucket
 
 
 class Traffic(NamedTuple):

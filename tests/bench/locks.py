@@ -38,7 +38,7 @@ from tests.bench.local_store import LocalStore, local_store
 from tests.bench.measurement import Measurement
 from tests.bench.own_transfer import SITE, VOLUME
 from tests.bench.wire import Request, Wire, wire
-from tests.rig.s3_servers import ROOT_KEYS
+from tests.environment.s3_servers import ROOT_KEYS
 
 BUCKET = "locked"
 LOCK = LockSetting(LockMode.COMPLIANCE, 30)

@@ -11,7 +11,7 @@ from cinderbank.jobs.processes import MALLOC_ENV
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
 from tests.bench.names import OWN, PEAK
-from tests.stage.operator_process import ROOT
+from tests.fixtures.operator_process import ROOT
 
 PROGRAM = ROOT / "tests" / "unit" / "transfer" / "virtual_backup.py"
 LIMIT_SECONDS = 3600

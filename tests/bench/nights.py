@@ -21,10 +21,10 @@ from tests.bench.disk_tools import DiskTool, Own, Restic, require_same
 from tests.bench.local_store import LocalStore, local_store
 from tests.bench.measurement import Measurement
 from tests.bench.shell import measured
-from tests.rig import apt
-from tests.rig.paths import CLONE
-from tests.rig.ports import Ports
-from tests.rig.rig import Rig
+from tests.environment import apt
+from tests.environment.paths import CLONE
+from tests.environment.ports import Ports
+from tests.environment.rig import Rig
 
 RECORDINGS = CLONE / ".bench" / "nights"
 NIGHTS, QUICK_NIGHTS = 30, 3

@@ -22,7 +22,7 @@ from cinderbank.stores.s3.store import S3Store
 from tests.bench.cinderbank_job import remove_all
 from tests.bench.names import OWN, OWN_ENCRYPTED
 from tests.bench.tools import Source, Target
-from tests.stage.operator_process import ROOT
+from tests.fixtures.operator_process import ROOT
 
 SITE = "site-a"
 VOLUME = VolumeId("11111111-2222-4333-8444-555555555555")

@@ -14,10 +14,10 @@ from tests.bench import names
 from tests.bench.bench import Bench
 from tests.bench.cost import Watch
 from tests.bench.measurement import Measurement
-from tests.rig import apt, kubernetes, loopback
-from tests.rig.cluster import Cluster
-from tests.stage.cloud import until
-from tests.stage.namespace import Object
+from tests.environment import apt, kubernetes, loopback
+from tests.environment.cluster import Cluster
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Object
 from tests.ui import samples
 from tests.ui.api_server import api_server
 from tests.ui.browser import PACKAGES, Browser

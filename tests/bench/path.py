@@ -17,10 +17,10 @@ from tests.bench.names import HALF_COMPRESSIBLE, RANDOM, READ_BACK, STORE
 from tests.bench.own_transfer import OwnTransfer
 from tests.bench.shell import command, finish, measured
 from tests.bench.tools import PEERS, Source, Target, Tool
-from tests.rig import apt
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import MIB, until
-from tests.stage.site import Stage
+from tests.environment import apt
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.site import Stage
 
 CASES = (RANDOM, HALF_COMPRESSIBLE)
 PACKAGES = ("borgbackup", "curl", "rclone", "restic")

@@ -19,12 +19,12 @@ from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.names import BY_HAND_ON_CEPH, FULL, INCREMENTAL, OWN_ON_CEPH, RESTORE
-from tests.rig.openstack.cinder_backup import COMPRESSIONS
-from tests.rig.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
-from tests.rig.openstack.volumes import nfs_file
-from tests.stage import devices
-from tests.stage.cloud import GIB, MIB, Content
-from tests.stage.site import Site, Stage
+from tests.environment.openstack.cinder_backup import COMPRESSIONS
+from tests.environment.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
+from tests.environment.openstack.volumes import nfs_file
+from tests.fixtures import devices
+from tests.fixtures.cloud import GIB, MIB, Content
+from tests.fixtures.site import Site, Stage
 
 Job = CinderbankJob | CinderBackupJob | ByHandJob
 

@@ -30,9 +30,9 @@ from tests.bench.names import ALL_COMPLETED, AT_REST, FIRST_LOOK, IN_MEMORY, ONE
 from tests.fakes.backups import back_up
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
-from tests.stage.namespace import GROUP, Namespace, Object, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, Stage
+from tests.fixtures.namespace import GROUP, Namespace, Object, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, Stage
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
 from tests.unit.policy.children import volume_id
 

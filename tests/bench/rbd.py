@@ -13,10 +13,10 @@ from tests.bench import names
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
 from tests.bench.shell import measured
-from tests.rig.commands import run
-from tests.rig.openstack import ceph
-from tests.stage.cloud import MIB
-from tests.stage.site import Site
+from tests.environment.commands import run
+from tests.environment.openstack import ceph
+from tests.fixtures.cloud import MIB
+from tests.fixtures.site import Site
 
 _SNAPSHOT = "bench"
 

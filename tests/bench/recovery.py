@@ -27,8 +27,8 @@ from tests.bench.cluster_site import (
     run_selected,
 )
 from tests.bench.versions import CURRENT, Version, baseline
-from tests.stage.cloud import until
-from tests.stage.namespace import Object, condition
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Object, condition
 
 COMMAND = ("restore", "--all-pvcs", "--all-namespaces", "--cluster-bank", NAME, "--site", SITE, "--same-run", "--wait")
 """That of docs/disaster-recovery.md without --yes, so that the plan and the confirmation are measured too."""

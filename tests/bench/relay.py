@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 LOOPBACK = "127.0.0.1"
 

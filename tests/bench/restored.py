@@ -17,10 +17,10 @@ from tests.bench.measurement import Measurement
 from tests.bench.peers import temporary_volume
 from tests.bench.rbd import RbdImage
 from tests.bench.standby import StandbyJob
-from tests.stage import devices
-from tests.stage.cloud import MIB, Content
-from tests.stage.namespace import condition
-from tests.stage.site import Site, Stage, backup, restore
+from tests.fixtures import devices
+from tests.fixtures.cloud import MIB, Content
+from tests.fixtures.namespace import condition
+from tests.fixtures.site import Site, Stage, backup, restore
 
 DATA_MIB = 128
 CHANGED_MIB = 8

@@ -21,13 +21,13 @@ from tests.bench.measurement import Measurement
 from tests.bench.peers import content, temporary_volume
 from tests.bench.rbd import RbdImage
 from tests.bench.wire import wire
-from tests.rig import apt
-from tests.rig.commands import run as run_command
-from tests.stage import devices
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import GIB, Content
-from tests.stage.namespace import GROUP, Object, condition
-from tests.stage.site import CREDENTIALS, Site, Stage, restore
+from tests.environment import apt
+from tests.environment.commands import run as run_command
+from tests.fixtures import devices
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import GIB, Content
+from tests.fixtures.namespace import GROUP, Object, condition
+from tests.fixtures.site import CREDENTIALS, Site, Stage, restore
 
 CONTENTS = {names.SMALL: content(1, 100), names.LARGE: content(8, 100)}
 QUICK_CONTENT = content(1, 5)

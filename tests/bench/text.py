@@ -5,7 +5,7 @@ from dataclasses import replace
 from tests.bench import cinder_driver, imports, names, nights, recording
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
-from tests.rig import apt
+from tests.environment import apt
 
 
 def run(bench: Bench, _stage: object) -> None:

@@ -15,7 +15,7 @@ from minio import Minio
 
 from tests.bench.cinderbank_job import remove_all
 from tests.bench.names import BORG, CURL, RCLONE, RESTIC
-from tests.stage.bucket import Bucket
+from tests.fixtures.bucket import Bucket
 
 
 @dataclass(frozen=True, slots=True)

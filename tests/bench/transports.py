@@ -5,8 +5,8 @@ from tests.bench.bench import Bench
 from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import SITE, running_operator
 from tests.bench.peers import compare
-from tests.stage import devices
-from tests.stage.site import Stage
+from tests.fixtures import devices
+from tests.fixtures.site import Stage
 
 
 def run(bench: Bench, stage: Stage) -> None:

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.bench import names
-from tests.rig.paths import CLONE
-from tests.stage import releases
+from tests.environment.paths import CLONE
+from tests.fixtures import releases
 
 BASELINE_COMMIT = "3eb6abe2"
 

@@ -24,10 +24,10 @@ from tests.bench.disk_tools import Own
 from tests.bench.ground import SITE, stage_with
 from tests.bench.measurement import Measurement
 from tests.bench.shell import LIMIT_SECONDS
-from tests.rig.paths import CLONE
-from tests.stage import devices
-from tests.stage.cloud import until
-from tests.stage.site import OPERATOR_NAMESPACE, Site
+from tests.environment.paths import CLONE
+from tests.fixtures import devices
+from tests.fixtures.cloud import until
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site
 
 
 def job_memory_bytes(case: str) -> dict[str, int]:

@@ -30,8 +30,8 @@ from tests.bench.disk_tools import backup_of, restore_into
 from tests.bench.measurement import Measurement
 from tests.bench.own_transfer import SITE, VOLUME
 from tests.bench.recording import BLOCK_BYTES, Changes
+from tests.environment.paths import CLONE
 from tests.fakes.object_store import MemoryStore
-from tests.rig.paths import CLONE
 
 QUICK_NIGHTS = 12
 RESTORE_EACH_NIGHTS = 28

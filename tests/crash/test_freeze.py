@@ -7,7 +7,7 @@ import pytest
 from cinderbank.errors import AuthRefused, Forbidden, OutcomeUnknown, OverQuota, Unavailable
 from tests.crash.test_sets import Shop, hook
 from tests.fakes.pods import add_pod
-from tests.stage.namespace import condition
+from tests.fixtures.namespace import condition
 from tests.sweeps import sampled
 from tests.unit.controllers.runs.test_stalls import no_bank
 

@@ -15,7 +15,7 @@ from cinderbank.runs.state import Phase
 from tests.crash.simulation import every, run
 from tests.crash.test_stored_runs import continued, left_in_the_cloud
 from tests.fakes.devices import FakeDevices
-from tests.stage.releases import stored
+from tests.fixtures.releases import stored
 from tests.sweeps import sample_and_all
 
 STATES = {}

@@ -32,7 +32,7 @@ from tests.fakes.faults import Crash
 from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.fakes.transfers import FakeTransfers
-from tests.stage.namespace import condition
+from tests.fixtures.namespace import condition
 from tests.sweeps import sampled
 from tests.unit.controllers.context.test_orphans import BACKUP, House
 

@@ -5,7 +5,7 @@ import pytest
 from cinderbank.errors import AuthRefused, Forbidden
 from tests.crash.test_freeze import longest_freeze, work_for
 from tests.crash.test_sets import Shop, hook
-from tests.stage.namespace import condition
+from tests.fixtures.namespace import condition
 
 MEMBERS = pytest.mark.parametrize("number", [0, 1], ids=["leader", "follower"])
 

@@ -25,7 +25,7 @@ from tests.fakes.cinder import FakeCinder
 from tests.fakes.faults import Crash
 from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.transfers import FakeTransfers
-from tests.stage.namespace import condition
+from tests.fixtures.namespace import condition
 from tests.sweeps import sample_and_all
 from tests.unit.controllers.context.test_orphans import BACKUP, House
 

@@ -15,7 +15,7 @@ from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, r
 from tests.fakes.bank import Session
 from tests.fakes.cloud import Image, Snapshot, Volume
 from tests.fakes.records import FakeObject
-from tests.stage.releases import RELEASES, stored
+from tests.fixtures.releases import RELEASES, stored
 from tests.sweeps import sample_and_all
 
 STATES = {

@@ -12,11 +12,11 @@ from typing import Any
 from tests.demo import quick
 from tests.demo.screen import Screen, table
 from tests.demo.sizes import DemoFailed, sizes
-from tests.rig.rig import Rig
-from tests.stage.cloud import Content
-from tests.stage.namespace import TERMINAL, Namespace, Object, phase_of
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Site, Stage
+from tests.environment.rig import Rig
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import TERMINAL, Namespace, Object, phase_of
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import Site, Stage
 
 SAMPLES = ROOT / "deploy" / "samples"
 CONTENT = Content(size_gib=3, used_mib=600, seed=20)
@@ -30,7 +30,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))  # so that the operators end, too
     screen = Screen(steps=6)
     screen.title("Start two OpenStack sites, two Kubernetes clusters and one S3 server")
-    code = subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT).returncode
+    code = subprocess.run([sys.executable, "-m", "tests.environment", "up"], cwd=ROOT).returncode
     if code in (1, 2):  # for a reason that the preflight cannot see, such as a package mirror that is out of reach
         print("\nThe real sites did not start (see above; `make demo-down` stops the rest). Running `make demo-quick`.")
         return quick.main()

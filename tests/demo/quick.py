@@ -19,7 +19,7 @@ from cinderbank.facts import GIB
 from tests.demo.screen import Screen, table
 from tests.demo.simulated_cloud import Disk, SimulatedCloud
 from tests.demo.sizes import MIB, DemoFailed
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 FOLDER = CLONE / ".demo"
 BANK = "backups"

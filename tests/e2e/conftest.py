@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from tests.stage import devices
-from tests.stage.bucket import Bucket
-from tests.stage.gate import Gate
-from tests.stage.namespace import Namespace
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.gate import Gate
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Site, Stage
 
 WORKER = os.environ.get("PYTEST_XDIST_WORKER") or os.environ.get("CINDERBANK_NIGHTLY_PART")
 """The name of this process among those that run tests side by side."""

@@ -13,14 +13,14 @@ import pytest
 from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.rig import debian_tree
-from tests.rig.debian_tree import BOOTED, GUEST_BYTES, Tree
-from tests.rig.openstack import volumes
-from tests.stage.cloud import GIB, MIB
-from tests.stage.docs import blocks, shell
-from tests.stage.namespace import condition
-from tests.stage.person import Person
-from tests.stage.site import Stage, backup, restore
+from tests.environment import debian_tree
+from tests.environment.debian_tree import BOOTED, GUEST_BYTES, Tree
+from tests.environment.openstack import volumes
+from tests.fixtures.cloud import GIB, MIB
+from tests.fixtures.docs import blocks, shell
+from tests.fixtures.namespace import condition
+from tests.fixtures.person import Person
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400)]
 

@@ -25,22 +25,22 @@ from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.e2e.test_stolen_keys import is_locked
 from tests.e2e.test_without_kubernetes import Shell
+from tests.environment import s3
+from tests.environment.helm import helm
+from tests.environment.openstack import ceph
 from tests.fakes.locked_site import KEK, LOCK
-from tests.rig import s3
-from tests.rig.helm import helm
-from tests.rig.openstack import ceph
-from tests.stage import devices, image
-from tests.stage.bucket import Bucket
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.databases import allow_hooks
-from tests.stage.docs import blocks, prepared, shell
-from tests.stage.gate import Gate
-from tests.stage.locked_bucket import PREFIX, LockedBucket
-from tests.stage.lying_cloud import LyingCloud
-from tests.stage.namespace import TERMINAL, Namespace, Object, Refused, condition, phase_of, secret
-from tests.stage.operator_process import ROOT
-from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup, restore
+from tests.fixtures import devices, image
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.databases import allow_hooks
+from tests.fixtures.docs import blocks, prepared, shell
+from tests.fixtures.gate import Gate
+from tests.fixtures.locked_bucket import PREFIX, LockedBucket
+from tests.fixtures.lying_cloud import LyingCloud
+from tests.fixtures.namespace import TERMINAL, Namespace, Object, Refused, condition, phase_of, secret
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 

@@ -14,12 +14,12 @@ import pytest
 from cinderbank.mappings import deep_merge
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
-from tests.stage import runbook
-from tests.stage.cloud import MIB, until
-from tests.stage.cloudnative_pg import controller
-from tests.stage.namespace import Namespace, Object
-from tests.stage.person import Person
-from tests.stage.shop import delete_with_volumes
+from tests.fixtures import runbook
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.cloudnative_pg import controller
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.person import Person
+from tests.fixtures.shop import delete_with_volumes
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly, pytest.mark.usefixtures("driver")]
 

@@ -12,17 +12,17 @@ import yaml
 
 from tests.e2e.test_pods import in_pod, pod
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim
-from tests.rig import s3
-from tests.rig.openstack import ceph
-from tests.stage import runbook
-from tests.stage.ceph import cluster_entry
-from tests.stage.cloud import MIB, until
-from tests.stage.cluster_bank import CHECK, CREATE, INSTALL, administrator, limited_to, site_down, team_member
-from tests.stage.docs import blocks, with_openrc
-from tests.stage.locked_bucket import LockedBucket
-from tests.stage.namespace import Refused, condition, secret
-from tests.stage.shop import delete_with_volumes, wait_for_backups
-from tests.stage.site import OPERATOR_NAMESPACE
+from tests.environment import s3
+from tests.environment.openstack import ceph
+from tests.fixtures import runbook
+from tests.fixtures.ceph import cluster_entry
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.cluster_bank import CHECK, CREATE, INSTALL, administrator, limited_to, site_down, team_member
+from tests.fixtures.docs import blocks, with_openrc
+from tests.fixtures.locked_bucket import LockedBucket
+from tests.fixtures.namespace import Refused, condition, secret
+from tests.fixtures.shop import delete_with_volumes, wait_for_backups
+from tests.fixtures.site import OPERATOR_NAMESPACE
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 

@@ -6,12 +6,12 @@ import pytest
 import yaml
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, create_pvc_with_data, unique, volume_id, wait_for_pvcs
-from tests.rig import s3
-from tests.stage.cloud import until
-from tests.stage.cluster_bank import INSTALL, administrator, limited_to, team_member
-from tests.stage.docs import blocks, with_openrc
-from tests.stage.locked_bucket import LockedBucket
-from tests.stage.namespace import condition
+from tests.environment import s3
+from tests.fixtures.cloud import until
+from tests.fixtures.cluster_bank import INSTALL, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks, with_openrc
+from tests.fixtures.locked_bucket import LockedBucket
+from tests.fixtures.namespace import condition
 
 pytestmark = [
     pytest.mark.timeout(3600),

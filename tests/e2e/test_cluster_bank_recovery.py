@@ -9,9 +9,9 @@ from tests.e2e.test_cluster_bank import READ, WRITE, bucket, unique, wait_for_pv
 from tests.e2e.test_pods import in_pod, pod
 from tests.e2e.test_policy_rollback import XFS
 from tests.e2e.test_pvcs import bound, claim
-from tests.stage import runbook
-from tests.stage.cluster_bank import CHECK, CREATE, administrator, limited_to
-from tests.stage.namespace import Refused
+from tests.fixtures import runbook
+from tests.fixtures.cluster_bank import CHECK, CREATE, administrator, limited_to
+from tests.fixtures.namespace import Refused
 
 pytestmark = [
     pytest.mark.timeout(3600),

@@ -17,12 +17,12 @@ from tests.e2e.test_cluster_bank import (
     unique,
     volume_id,
 )
-from tests.rig import apt, s3
-from tests.stage.cloud import until
-from tests.stage.cluster_bank import CHECK, CREATE, administrator, limited_to, team_member
-from tests.stage.docs import blocks
-from tests.stage.locked_bucket import LockedBucket
-from tests.stage.namespace import condition
+from tests.environment import apt, s3
+from tests.fixtures.cloud import until
+from tests.fixtures.cluster_bank import CHECK, CREATE, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks
+from tests.fixtures.locked_bucket import LockedBucket
+from tests.fixtures.namespace import condition
 
 pytestmark = [
     pytest.mark.nightly,

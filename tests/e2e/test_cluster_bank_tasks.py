@@ -12,13 +12,13 @@ import pytest
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, READ, WRITE, deploy, first_backup, in_each, unique
 from tests.e2e.test_pods import in_pod, pod
-from tests.rig import apt, s3
-from tests.stage.cloud import until
-from tests.stage.cluster_bank import CHECK, CREATE, User, administrator, limited_to, team_member
-from tests.stage.docs import blocks
-from tests.stage.locked_bucket import LockedBucket
-from tests.stage.namespace import GROUP, condition
-from tests.stage.site import Site
+from tests.environment import apt, s3
+from tests.fixtures.cloud import until
+from tests.fixtures.cluster_bank import CHECK, CREATE, User, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks
+from tests.fixtures.locked_bucket import LockedBucket
+from tests.fixtures.namespace import GROUP, condition
+from tests.fixtures.site import Site
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
 

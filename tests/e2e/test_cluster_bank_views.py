@@ -11,11 +11,11 @@ import pytest
 from tests.e2e.conftest import Running
 from tests.e2e.test_monitoring import CLUSTER_QUERY, NAME, Alert, Monitored, policy
 from tests.e2e.test_ui import browser as browser
-from tests.rig.up import up
-from tests.stage.cloud import Content
-from tests.stage.namespace import Namespace
-from tests.stage.prometheus import Prometheus
-from tests.stage.served_namespace import served_namespace
+from tests.environment.up import up
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.prometheus import Prometheus
+from tests.fixtures.served_namespace import served_namespace
 from tests.ui.browser import Browser
 from tests.ui.command import command, user
 

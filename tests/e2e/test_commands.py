@@ -17,10 +17,10 @@ from cinderbank.cli import main
 from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_pvcs import bound, claim
-from tests.stage.cloud import Content, until
-from tests.stage.docs import bank_variables, blocks, shell, with_openrc
-from tests.stage.operator_process import ROOT
-from tests.stage.person import Person
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import bank_variables, blocks, shell, with_openrc
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.person import Person
 
 NAME = "Données / db"
 NO_SUCH_VOLUME = ("no-such-volume", "--set", "source.volumeName=no-such-volume")

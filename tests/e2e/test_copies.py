@@ -10,9 +10,9 @@ from minio.deleteobjects import DeleteObject
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.stage.cloud import Content
-from tests.stage.namespace import Object, condition
-from tests.stage.site import Stage, backup, restore
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import Object, condition
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 

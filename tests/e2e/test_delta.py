@@ -15,13 +15,13 @@ from cinderbank.bank.format.crypto import encode_kek
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import gone_from_cinder
 from tests.fakes.locked_site import KEK
-from tests.stage import devices
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import TERMINAL, phase_of
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE, backup
+from tests.fixtures import devices
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import TERMINAL, phase_of
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE, backup
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster]
 nightly = pytest.mark.nightly

@@ -13,13 +13,13 @@ from tests.e2e.test_delta import CONTENT, DATA_OFFSETS, HOLE_OFFSET, LIMIT_SECON
 from tests.e2e.test_old_cloud import delete, sites  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, gone_from_cinder
 from tests.e2e.test_refusals import quota
-from tests.rig.openstack import ceph, zed
-from tests.stage.bank_shell import BankShell
-from tests.stage.ceph import write_client_files
-from tests.stage.cloud import until
-from tests.stage.gate import Hold
-from tests.stage.operator_process import ROOT
-from tests.stage.site import backup
+from tests.environment.openstack import ceph, zed
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.ceph import write_client_files
+from tests.fixtures.cloud import until
+from tests.fixtures.gate import Hold
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import backup
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 

@@ -17,14 +17,14 @@ from cinderbank.runs.intents import UNFINISHED
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_encrypted import PIECES, Keys, encrypted_bank, written_volume
 from tests.e2e.test_pvc_lifecycle import nodes, running  # noqa: F401  `nodes` is a fixture
-from tests.rig import node
-from tests.rig.up import up
-from tests.stage import devices, luks
-from tests.stage.cloud import Content
-from tests.stage.disk_images import FORMATS, head
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import TERMINAL, Namespace, Object, condition, phase_of
-from tests.stage.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, Stage, backup, restore
+from tests.environment import node
+from tests.environment.up import up
+from tests.fixtures import devices, luks
+from tests.fixtures.cloud import Content
+from tests.fixtures.disk_images import FORMATS, head
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import TERMINAL, Namespace, Object, condition, phase_of
+from tests.fixtures.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.stage import runbook
-from tests.stage.cloud import Content
-from tests.stage.docs import bank_variables, cli_program, prepared, shell
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Stage, backup
+from tests.fixtures import runbook
+from tests.fixtures.cloud import Content
+from tests.fixtures.docs import bank_variables, cli_program, prepared, shell
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import Stage, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
@@ -57,7 +57,7 @@ def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
         if name.startswith(OF_SITE_A):
             supervisor.kill(name)
     yield Lost(contents, scene.prefix)
-    subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT, check=True)
+    subprocess.run([sys.executable, "-m", "tests.environment", "up"], cwd=ROOT, check=True)
     a.operator.start()
     for each in ids:
         cloud.delete_volume(each)

@@ -9,9 +9,9 @@ import pytest
 
 from cinderbank.runs.intents import drill_image_name, drill_volume_name
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.stage.cloud import GIB, Cloud, Content, until
-from tests.stage.namespace import GROUP, Namespace, Object, condition
-from tests.stage.site import CREDENTIALS, Stage, restore
+from tests.fixtures.cloud import GIB, Cloud, Content, until
+from tests.fixtures.namespace import GROUP, Namespace, Object, condition
+from tests.fixtures.site import CREDENTIALS, Stage, restore
 
 pytestmark = pytest.mark.timeout(2400)
 

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from tests.e2e.test_cluster_bank import create_pvc_with_data, unique, wait_for_pvcs
-from tests.rig import s3
-from tests.stage.cloud import GIB
-from tests.stage.cluster_bank import INSTALL, administrator, limited_to, team_member
-from tests.stage.docs import blocks, with_openrc
-from tests.stage.locked_bucket import LockedBucket
+from tests.environment import s3
+from tests.fixtures.cloud import GIB
+from tests.fixtures.cluster_bank import INSTALL, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks, with_openrc
+from tests.fixtures.locked_bucket import LockedBucket
 
 pytestmark = [
     pytest.mark.timeout(1800),

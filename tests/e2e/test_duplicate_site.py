@@ -3,9 +3,9 @@
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.stage.cloud import until
-from tests.stage.gate import LIMIT_SECONDS
-from tests.stage.namespace import condition
+from tests.fixtures.cloud import until
+from tests.fixtures.gate import LIMIT_SECONDS
+from tests.fixtures.namespace import condition
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

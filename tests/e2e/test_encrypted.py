@@ -8,10 +8,10 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_refusals import nothing_is_left, stalled
-from tests.rig.up import up
-from tests.stage import luks
-from tests.stage.cloud import Cloud, until
-from tests.stage.site import Site, Stage, backup, restore
+from tests.environment.up import up
+from tests.fixtures import luks
+from tests.fixtures.cloud import Cloud, until
+from tests.fixtures.site import Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 PIECES = luks.Pieces({0: 0xA5, 5 << 20: 0x3C, 700 << 20: 0x5A, 1023 << 20: 0x77})

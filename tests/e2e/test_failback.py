@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.test_rebuild import TABLE, serving, write
-from tests.stage import runbook
-from tests.stage.docs import bank_variables, blocks, cli_program, shell
-from tests.stage.namespace import Object, condition
-from tests.stage.person import Person
-from tests.stage.shop import Shop
-from tests.stage.site import Stage
+from tests.fixtures import runbook
+from tests.fixtures.docs import bank_variables, blocks, cli_program, shell
+from tests.fixtures.namespace import Object, condition
+from tests.fixtures.person import Person
+from tests.fixtures.shop import Shop
+from tests.fixtures.site import Stage
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 STOP_TARGET, CREATE_STANDBY, PLAN, STOP_SOURCE, MOVE, START_TARGET, REVERSE_STANDBY = blocks("docs/failback.md")

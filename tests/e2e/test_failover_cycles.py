@@ -33,11 +33,11 @@ from tests.e2e.test_standby_application import (
     wait_for_standby,
     wait_until_detached,
 )
-from tests.stage import runbook
-from tests.stage.cloud import until
-from tests.stage.databases import allow_hooks
-from tests.stage.gate import Hold
-from tests.stage.shop import LIMIT_SECONDS, wait_for_backups
+from tests.fixtures import runbook
+from tests.fixtures.cloud import until
+from tests.fixtures.databases import allow_hooks
+from tests.fixtures.gate import Hold
+from tests.fixtures.shop import LIMIT_SECONDS, wait_for_backups
 
 pytestmark = [
     pytest.mark.timeout(5400),

@@ -10,11 +10,11 @@ import pytest
 from cinderbank.bank.metadata.keyring import generate_kek
 from tests.e2e.conftest import Running
 from tests.e2e.test_refusals import quota
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Content
-from tests.stage.namespace import condition
-from tests.stage.person import Person
-from tests.stage.site import Stage, restore
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import condition
+from tests.fixtures.person import Person
+from tests.fixtures.site import Stage, restore
 
 pytestmark = pytest.mark.nightly
 SECONDS = 900

@@ -5,8 +5,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.e2e.test_delta import DATA_OFFSETS, LIMIT_SECONDS, BackedUp
-from tests.stage.cloud import MIB
-from tests.stage.site import backup
+from tests.fixtures.cloud import MIB
+from tests.fixtures.site import backup
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster]
 

@@ -22,14 +22,14 @@ from tests.e2e.without_nodes import (
     wait_for_backups,
     write_data,
 )
+from tests.fixtures import runbook
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cluster_bank import SELECTOR_KEY, User
+from tests.fixtures.docs import blocks
+from tests.fixtures.flux import KUSTOMIZATION, Flux, controller
+from tests.fixtures.namespace import GROUP, Namespace, condition, phase_of, secret
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site
 from tests.gitops.flux import FILE as HEALTH_CHECKS
-from tests.stage import runbook
-from tests.stage.bucket import Bucket
-from tests.stage.cluster_bank import SELECTOR_KEY, User
-from tests.stage.docs import blocks
-from tests.stage.flux import KUSTOMIZATION, Flux, controller
-from tests.stage.namespace import GROUP, Namespace, condition, phase_of, secret
-from tests.stage.site import OPERATOR_NAMESPACE, Site
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.stage.cloud import Content
-from tests.stage.namespace import Namespace
-from tests.stage.site import backup
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

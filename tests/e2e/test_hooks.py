@@ -10,12 +10,12 @@ import pytest
 from cinderbank.kube.hooks import ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_policy import children, policy
-from tests.rig.node import PAUSE_IMAGE
-from tests.stage.cloud import until
-from tests.stage.databases import Database, allow_hooks, database, sample_hooks
-from tests.stage.devices import nodes
-from tests.stage.namespace import Namespace, Object, Refused, condition
-from tests.stage.site import OPERATOR_NAMESPACE, Stage, backup
+from tests.environment.node import PAUSE_IMAGE
+from tests.fixtures.cloud import until
+from tests.fixtures.databases import Database, allow_hooks, database, sample_hooks
+from tests.fixtures.devices import nodes
+from tests.fixtures.namespace import Namespace, Object, Refused, condition
+from tests.fixtures.site import OPERATOR_NAMESPACE, Stage, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 

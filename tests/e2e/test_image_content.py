@@ -11,10 +11,10 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.e2e.test_refusals import stored
-from tests.stage.cloud import Content
-from tests.stage.disk_images import FORMATS, QEMU_FORMATS, head
-from tests.stage.namespace import Namespace, condition
-from tests.stage.site import Site, Stage, backup, restore
+from tests.fixtures.cloud import Content
+from tests.fixtures.disk_images import FORMATS, QEMU_FORMATS, head
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.site import Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.nightly]
 

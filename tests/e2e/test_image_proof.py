@@ -4,9 +4,9 @@ import pytest
 
 from cinderbank.backup.size import MAX_EXTENSION_GIB
 from tests.e2e.test_refusals import quota
-from tests.stage.cloud import GIB, Content
-from tests.stage.disk_images import head
-from tests.stage.site import backup, restore
+from tests.fixtures.cloud import GIB, Content
+from tests.fixtures.disk_images import head
+from tests.fixtures.site import backup, restore
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.rig.openstack.images_on_ceph import images_on_ceph, parent_of
-from tests.stage.cloud import Content
-from tests.stage.namespace import condition
-from tests.stage.site import Stage, backup, restore
+from tests.environment.openstack.images_on_ceph import images_on_ceph, parent_of
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import condition
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 

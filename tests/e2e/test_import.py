@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.stage.operator_process import ROOT
+from tests.fixtures.operator_process import ROOT
 
 MIB, GIB = 1 << 20, 1 << 30
 

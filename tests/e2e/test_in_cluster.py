@@ -12,16 +12,16 @@ from cinderbank.config import installed_version
 from cinderbank.jobs.job import TRANSFER as TRANSFER_JOB
 from cinderbank.kube.jobs import KIND_LABEL
 from tests.e2e.test_pvcs import bound, claim
-from tests.rig import node
-from tests.rig.helm import helm
-from tests.rig.up import up
-from tests.stage import runbook
-from tests.stage.cloud import Content, until
-from tests.stage.docs import bank_variables, blocks, cli_program, prepared, shell, with_openrc
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import Namespace, Object, condition
-from tests.stage.operator_process import ROOT
-from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage, backup, restore
+from tests.environment import node
+from tests.environment.helm import helm
+from tests.environment.up import up
+from tests.fixtures import runbook
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import bank_variables, blocks, cli_program, prepared, shell, with_openrc
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.namespace import Namespace, Object, condition
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 

@@ -5,10 +5,10 @@ import os
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.rig.openstack.volumes import nfs_file
-from tests.stage.cloud import MIB, Content
-from tests.stage.namespace import GROUP, condition
-from tests.stage.site import Stage, backup, restore
+from tests.environment.openstack.volumes import nfs_file
+from tests.fixtures.cloud import MIB, Content
+from tests.fixtures.namespace import GROUP, condition
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 

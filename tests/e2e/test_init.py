@@ -11,9 +11,9 @@ import yaml
 
 from cinderbank.cli import main
 from tests.e2e.test_commands import NAME, here, volume_id  # noqa: F401
-from tests.rig import s3
-from tests.rig.openstack.rest import Cloud
-from tests.stage.locked_bucket import PREFIX, SITE, LockedBucket
+from tests.environment import s3
+from tests.environment.openstack.rest import Cloud
+from tests.fixtures.locked_bucket import PREFIX, SITE, LockedBucket
 
 pytestmark = pytest.mark.nightly
 

@@ -9,12 +9,12 @@ import pytest
 
 from cinderbank.client.advice import advice_for
 from cinderbank.config import installed_version
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import Content
-from tests.stage.docs import shell
-from tests.stage.operator_process import ROOT
-from tests.stage.readme import INSTALL, try_it
-from tests.stage.site import Stage, backup
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import Content
+from tests.fixtures.docs import shell
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.readme import INSTALL, try_it
+from tests.fixtures.site import Stage, backup
 
 pytestmark = pytest.mark.nightly
 

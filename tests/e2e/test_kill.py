@@ -11,11 +11,11 @@ from contextlib import ExitStack
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.stage.cloud import Cloud, Content, is_ours, until
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import TERMINAL, Namespace, phase_of
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import backup, restore
+from tests.fixtures.cloud import Cloud, Content, is_ours, until
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.namespace import TERMINAL, Namespace, phase_of
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 

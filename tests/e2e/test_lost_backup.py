@@ -9,9 +9,9 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.e2e.conftest import make_scene
-from tests.stage.cloud import Content
-from tests.stage.namespace import condition
-from tests.stage.site import backup
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import condition
+from tests.fixtures.site import backup
 
 pytestmark = [pytest.mark.timeout(1200), pytest.mark.nightly]
 

@@ -19,15 +19,15 @@ from typing import Any
 
 import pytest
 
-from tests.rig.up import up
-from tests.stage.bucket import Bucket
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import Content, until
-from tests.stage.docs import shell
-from tests.stage.namespace import GROUP, Namespace, Object, condition
-from tests.stage.operator_process import ROOT, OperatorProcess
-from tests.stage.prometheus import DASHBOARD, QUERIES, RULES, Prometheus
-from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup
+from tests.environment.up import up
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import shell
+from tests.fixtures.namespace import GROUP, Namespace, Object, condition
+from tests.fixtures.operator_process import ROOT, OperatorProcess
+from tests.fixtures.prometheus import DASHBOARD, QUERIES, RULES, Prometheus
+from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup
 
 pytestmark = pytest.mark.timeout(3600)
 

@@ -26,14 +26,14 @@ from tests.e2e.test_failback import (
     move_variables,
 )
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound
-from tests.rig.openstack import ceph
-from tests.stage import image, runbook
-from tests.stage.ceph import cluster_entry
-from tests.stage.cluster_bank import CREATE, administrator, limited_to
-from tests.stage.namespace import condition, secret
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE
-from tests.stage.teams import LIMIT_SECONDS, NEVER, PROTECTED, Teams, claim_of
+from tests.environment.openstack import ceph
+from tests.fixtures import image, runbook
+from tests.fixtures.ceph import cluster_entry
+from tests.fixtures.cluster_bank import CREATE, administrator, limited_to
+from tests.fixtures.namespace import condition, secret
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE
+from tests.fixtures.teams import LIMIT_SECONDS, NEVER, PROTECTED, Teams, claim_of
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(5400), pytest.mark.alone, pytest.mark.pods]
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.e2e.test_servers import typed
-from tests.stage.cloud import Content
+from tests.fixtures.cloud import Content
 
 
 @pytest.mark.nightly

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from tests.rig.openstack import zed
-from tests.rig.up import up
-from tests.stage.bank_shell import LIMIT_SECONDS, BankShell
-from tests.stage.cloud import MIB, Content, until
-from tests.stage.operator_process import ROOT
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
+from tests.environment.openstack import zed
+from tests.environment.up import up
+from tests.fixtures.bank_shell import LIMIT_SECONDS, BankShell
+from tests.fixtures.cloud import MIB, Content, until
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Site, Stage
 
 pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.timeout(2400)]
 

@@ -9,11 +9,11 @@ import pytest
 from cinderbank.backup.steps import Seal
 from cinderbank.kube.hooks import ANNOTATION
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
-from tests.stage import devices, image
-from tests.stage.databases import allow_hooks
-from tests.stage.namespace import Refused, condition
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE, backup
+from tests.fixtures import devices, image
+from tests.fixtures.databases import allow_hooks
+from tests.fixtures.namespace import Refused, condition
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE, backup
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
 

@@ -6,10 +6,10 @@ import os
 import pytest
 
 from tests.e2e.conftest import Running
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Content
-from tests.stage.namespace import GROUP, Namespace, Object, condition
-from tests.stage.site import CREDENTIALS, Stage
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import GROUP, Namespace, Object, condition
+from tests.fixtures.site import CREDENTIALS, Stage
 
 pytestmark = pytest.mark.timeout(2400)
 

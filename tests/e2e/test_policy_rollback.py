@@ -7,11 +7,11 @@ import pytest
 from cinderbank.lineage import POD_GROUP_TAG, PodGroup
 from tests.e2e.test_pvc_lifecycle import a, nodes  # noqa: F401  fixtures
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
-from tests.stage import image
-from tests.stage.cloud import until
-from tests.stage.namespace import GROUP
-from tests.stage.person import Person
-from tests.stage.site import CREDENTIALS
+from tests.fixtures import image
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import GROUP
+from tests.fixtures.person import Person
+from tests.fixtures.site import CREDENTIALS
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 

@@ -6,9 +6,9 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
-from tests.stage import devices, image
-from tests.stage.namespace import Namespace, Object
-from tests.stage.site import Stage, backup, restore
+from tests.fixtures import devices, image
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 

@@ -14,13 +14,13 @@ import pytest
 
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.rig.csi import services
-from tests.rig.up import up
-from tests.stage.cloud import MIB, until
-from tests.stage.namespace import GROUP, Namespace, Object, condition
-from tests.stage.person import Person
-from tests.stage.site import CREDENTIALS, Site, Stage, backup, restore
-from tests.stage.stand_in_node import StandInNode
+from tests.environment.csi import services
+from tests.environment.up import up
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.namespace import GROUP, Namespace, Object, condition
+from tests.fixtures.person import Person
+from tests.fixtures.site import CREDENTIALS, Site, Stage, backup, restore
+from tests.fixtures.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
 

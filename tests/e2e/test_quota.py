@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from tests.e2e.test_refusals import quota
-from tests.stage.bank_shell import BankShell
-from tests.stage.operator_process import ROOT
-from tests.stage.site import backup
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import backup
 
 pytestmark = pytest.mark.nightly
 

@@ -12,13 +12,13 @@ import pytest
 from tests.e2e.conftest import Running
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import STORAGE_CLASS, gone_from_cinder
-from tests.stage import devices
-from tests.stage.cloud import until
-from tests.stage.docs import blocks, cli_program, shell
-from tests.stage.namespace import Namespace, Object, condition
-from tests.stage.person import Command, Person
-from tests.stage.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
-from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import blocks, cli_program, shell
+from tests.fixtures.namespace import Namespace, Object, condition
+from tests.fixtures.person import Command, Person
+from tests.fixtures.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site, Stage
 
 pytestmark = [
     pytest.mark.timeout(3600),

@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from tests.e2e.conftest import Running, Scene
-from tests.stage.cloud import Content
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import Namespace, Object, condition
-from tests.stage.site import Stage, backup
+from tests.fixtures.cloud import Content
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import Namespace, Object, condition
+from tests.fixtures.site import Stage, backup
 
 pytestmark = pytest.mark.timeout(2400)
 NO_SUCH_ID = "11111111-2222-4333-8444-555555555555"

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running, Scene
-from tests.rig import s3 as rig_s3
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import Content
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import Object, condition, phase_of
-from tests.stage.site import Stage, backup, restore
+from tests.environment import s3 as rig_s3
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import Content
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.namespace import Object, condition, phase_of
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

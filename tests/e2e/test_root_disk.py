@@ -9,11 +9,11 @@ import pytest
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_rebuild import serving
 from tests.e2e.test_servers import typed
-from tests.rig.openstack.root_disks import Snapshot
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import GIB, MIB, until
-from tests.stage.guest import LIMIT_SECONDS, booted, nothing_left
-from tests.stage.namespace import TERMINAL, phase_of
+from tests.environment.openstack.root_disks import Snapshot
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import GIB, MIB, until
+from tests.fixtures.guest import LIMIT_SECONDS, booted, nothing_left
+from tests.fixtures.namespace import TERMINAL, phase_of
 
 pytestmark = [pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 

@@ -10,12 +10,12 @@ from cinderbank.lineage import root_disk_id
 from tests.e2e.test_root_disk import assert_completed, assert_exports
 from tests.e2e.test_root_disk_failures import check_failures, server, site  # noqa: F401
 from tests.e2e.test_without_kubernetes import Shell
-from tests.rig.openstack.root_disks import Snapshot
-from tests.stage import releases
-from tests.stage.cloud import MIB, until
-from tests.stage.docs import shell
-from tests.stage.gate import Hold
-from tests.stage.guest import COPYING, LIMIT_SECONDS, Guest, nothing_left
+from tests.environment.openstack.root_disks import Snapshot
+from tests.fixtures import releases
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.docs import shell
+from tests.fixtures.gate import Hold
+from tests.fixtures.guest import COPYING, LIMIT_SECONDS, Guest, nothing_left
 
 # ruff: noqa: F811
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]

@@ -10,16 +10,16 @@ import pytest
 from tests.e2e.test_devices import ended
 from tests.e2e.test_rebuild import serving
 from tests.e2e.test_root_disk import assert_exports, policy_run, unique_name
-from tests.rig import node
-from tests.rig.openstack.root_disks import Snapshot
-from tests.rig.openstack.site import ADMIN_PASSWORD
-from tests.rig.up import up
-from tests.stage import devices
-from tests.stage.cloud import Content, until
-from tests.stage.gate import Hold
-from tests.stage.guest import COPYING, LIMIT_SECONDS, booted, nothing_left
-from tests.stage.namespace import TERMINAL, phase_of
-from tests.stage.site import OPERATOR_NAMESPACE, backup
+from tests.environment import node
+from tests.environment.openstack.root_disks import Snapshot
+from tests.environment.openstack.site import ADMIN_PASSWORD
+from tests.environment.up import up
+from tests.fixtures import devices
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.gate import Hold
+from tests.fixtures.guest import COPYING, LIMIT_SECONDS, booted, nothing_left
+from tests.fixtures.namespace import TERMINAL, phase_of
+from tests.fixtures.site import OPERATOR_NAMESPACE, backup
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

@@ -9,14 +9,14 @@ import pytest
 from tests.e2e.test_rebuild import serving
 from tests.e2e.test_root_disk import assert_completed, policy_run, unique_name
 from tests.e2e.test_servers import typed
-from tests.rig import debian_tree
-from tests.rig.openstack import hypervisor
-from tests.rig.up import up
-from tests.stage import guest_image
-from tests.stage.cloud import until
-from tests.stage.docs import shell
-from tests.stage.guest import LIMIT_SECONDS, Guest, booted, inventory, nothing_left
-from tests.stage.person import Person
+from tests.environment import debian_tree
+from tests.environment.openstack import hypervisor
+from tests.environment.up import up
+from tests.fixtures import guest_image
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import shell
+from tests.fixtures.guest import LIMIT_SECONDS, Guest, booted, inventory, nothing_left
+from tests.fixtures.person import Person
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

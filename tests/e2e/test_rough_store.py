@@ -26,13 +26,13 @@ from tests.bench import shell
 from tests.bench.disk_tools import CINDERBANK, Rclone, Restic, require_same
 from tests.bench.local_store import LocalStore, local_store
 from tests.e2e.conftest import Running, Scene
-from tests.rig.paths import CLONE
-from tests.rig.s3 import BUCKET
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import MIB, Content
-from tests.stage.gate import LIMIT_SECONDS, Fault, Gate
-from tests.stage.namespace import Namespace, condition
-from tests.stage.site import Site, Stage, backup, restore
+from tests.environment.paths import CLONE
+from tests.environment.s3 import BUCKET
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import MIB, Content
+from tests.fixtures.gate import LIMIT_SECONDS, Fault, Gate
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.site import Site, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

@@ -8,10 +8,10 @@ import pytest
 from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.stage.cloud import GIB, Content, until
-from tests.stage.namespace import Namespace, condition
-from tests.stage.site import Site, Stage, backup, restore
-from tests.stage.transfer_memory import TransferMemory
+from tests.fixtures.cloud import GIB, Content, until
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.site import Site, Stage, backup, restore
+from tests.fixtures.transfer_memory import TransferMemory
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from tests.e2e.conftest import Running, Scene, make_scene
-from tests.stage.cloud import Content
-from tests.stage.namespace import condition
-from tests.stage.site import Stage, backup, restore
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import condition
+from tests.fixtures.site import Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

@@ -8,8 +8,8 @@ import pytest
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_rebuild import serving
 from tests.e2e.test_servers import LIMIT_SECONDS, RESTORE, Server, typed
-from tests.stage.cloud import Content, until
-from tests.stage.namespace import condition
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.namespace import condition
 
 pytestmark = [pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 

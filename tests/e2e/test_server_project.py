@@ -11,14 +11,14 @@ from itertools import count
 import pytest
 
 from tests.e2e.test_root_disk import unique_name
-from tests.rig.openstack import hypervisor, nova
-from tests.rig.up import up
-from tests.stage import releases
-from tests.stage.cloud import Content, until
-from tests.stage.guest import Guest, from_volume, inventory, nothing_left
-from tests.stage.networks import Networks
-from tests.stage.required import required_rig
-from tests.stage.tenant import Tenant
+from tests.environment.openstack import hypervisor, nova
+from tests.environment.up import up
+from tests.fixtures import releases
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.guest import Guest, from_volume, inventory, nothing_left
+from tests.fixtures.networks import Networks
+from tests.fixtures.required import required_rig
+from tests.fixtures.tenant import Tenant
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

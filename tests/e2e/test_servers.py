@@ -10,15 +10,15 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_policy import children, policy
-from tests.rig.openstack import installation, nova
-from tests.stage import devices
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import Content, until
-from tests.stage.databases import allow_hooks, database, sample_hooks
-from tests.stage.docs import blocks, shell
-from tests.stage.namespace import Namespace, condition
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Site, Stage
+from tests.environment.openstack import installation, nova
+from tests.fixtures import devices
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.databases import allow_hooks, database, sample_hooks
+from tests.fixtures.docs import blocks, shell
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import Site, Stage
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

@@ -8,17 +8,17 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.e2e.test_root_disk import assert_completed, unique_name
-from tests.rig import apt
-from tests.rig.commands import run
-from tests.rig.openstack import ceph, databases, hypervisor
-from tests.rig.openstack.images_on_ceph import images_on_ceph, set_clone_format
-from tests.rig.up import up
-from tests.stage import guest_image
-from tests.stage.docs import blocks
-from tests.stage.guest import Guest, booted, from_volume, nothing_left
-from tests.stage.networks import Networks
-from tests.stage.required import required_rig
-from tests.stage.tenant import Tenant
+from tests.environment import apt
+from tests.environment.commands import run
+from tests.environment.openstack import ceph, databases, hypervisor
+from tests.environment.openstack.images_on_ceph import images_on_ceph, set_clone_format
+from tests.environment.up import up
+from tests.fixtures import guest_image
+from tests.fixtures.docs import blocks
+from tests.fixtures.guest import Guest, booted, from_volume, nothing_left
+from tests.fixtures.networks import Networks
+from tests.fixtures.required import required_rig
+from tests.fixtures.tenant import Tenant
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 

@@ -17,13 +17,13 @@ from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.fakes.locked_site import KEK
-from tests.stage import devices
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import condition, phase_of
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE
+from tests.fixtures import devices
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import condition, phase_of
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster]
 nightly = pytest.mark.nightly

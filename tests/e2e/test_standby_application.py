@@ -21,13 +21,13 @@ from tests.e2e.test_failback import (
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, bank_id, serving, write
 from tests.e2e.test_standby import LIMIT_SECONDS, holds
-from tests.rig.up import up
-from tests.stage import runbook
-from tests.stage.cloud import until
-from tests.stage.docs import bank_variables, blocks, cli_program, shell
-from tests.stage.namespace import condition
-from tests.stage.person import Person
-from tests.stage.shop import Shop
+from tests.environment.up import up
+from tests.fixtures import runbook
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import bank_variables, blocks, cli_program, shell
+from tests.fixtures.namespace import condition
+from tests.fixtures.person import Person
+from tests.fixtures.shop import Shop
 
 pytestmark = [
     pytest.mark.timeout(3600),

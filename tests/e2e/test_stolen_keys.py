@@ -9,13 +9,13 @@ import pytest
 
 from cinderbank.bank.format.crypto import encode_kek
 from tests.contract.bank.conftest import ready
+from tests.environment import s3 as rig_s3
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK
-from tests.rig import s3 as rig_s3
-from tests.stage.cloud import Content, until
-from tests.stage.docs import blocks, cli_program, shell
-from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
-from tests.stage.person import Person
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import blocks, cli_program, shell
+from tests.fixtures.locked_bucket import PREFIX, LockedBucket, aged_bank
+from tests.fixtures.person import Person
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600)]
 GIB = 1 << 30

@@ -13,10 +13,10 @@ import pytest
 
 from tests.e2e.conftest import make_scene
 from tests.e2e.test_pvcs import claim, driver  # noqa: F401  (a fixture)
-from tests.stage.cloud import until
-from tests.stage.namespace import Refused
-from tests.stage.person import Person
-from tests.stage.stand_in_node import StandInNode
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Refused
+from tests.fixtures.person import Person
+from tests.fixtures.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.usefixtures("driver")]
 

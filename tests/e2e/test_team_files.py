@@ -13,10 +13,10 @@ from cinderbank.client.files.manifests import DEADLINE_SECONDS, JOB_LABEL
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, bucket, unique, volume_id  # noqa: F401 - a fixture
 from tests.e2e.test_pods import in_pod, pod
 from tests.e2e.test_pvcs import STORAGE_CLASS, claim, gone_from_cinder
-from tests.stage.cloud import until
-from tests.stage.cluster_bank import CREATE, administrator, limited_to, team_member
-from tests.stage.docs import block_under
-from tests.stage.operator_process import ROOT
+from tests.fixtures.cloud import until
+from tests.fixtures.cluster_bank import CREATE, administrator, limited_to, team_member
+from tests.fixtures.docs import block_under
+from tests.fixtures.operator_process import ROOT
 
 pytestmark = [
     pytest.mark.timeout(3600),

@@ -13,11 +13,11 @@ from cinderbank.bank.format import index
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import Geometry
 from tests.e2e.conftest import Running, Scene
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, backup, restore
-from tests.stage.stand_in_node import node_for_jobs
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, backup, restore
+from tests.fixtures.stand_in_node import node_for_jobs
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running, Scene
+from tests.fixtures.site import Stage
 from tests.soak.two_sites import soak
-from tests.stage.site import Stage
 
 pytestmark = [pytest.mark.timeout(0), pytest.mark.nightly]
 

@@ -14,15 +14,15 @@ from cinderbank.bank.layout import tombstone
 from cinderbank.client.cluster import CLOUD_ANNOTATION
 from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
+from tests.environment import apt, kubernetes
+from tests.environment.cluster import Cluster
+from tests.environment.rig import Rig
 from tests.fakes.small_cloud import SmallCloud
-from tests.rig import apt, kubernetes
-from tests.rig.cluster import Cluster
-from tests.rig.rig import Rig
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Content, until
-from tests.stage.namespace import GROUP, Namespace, Object
-from tests.stage.person import Person
-from tests.stage.site import Stage, backup
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.namespace import GROUP, Namespace, Object
+from tests.fixtures.person import Person
+from tests.fixtures.site import Stage, backup
 from tests.ui import samples
 from tests.ui.api_server import API_SERVER, api_server
 from tests.ui.browser import PACKAGES, Browser

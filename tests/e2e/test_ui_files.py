@@ -13,15 +13,15 @@ import pytest
 from selenium.webdriver.support.select import Select
 
 from cinderbank.bank import layout
+from tests.environment import apt, debian_tree, kubernetes
+from tests.environment.cluster import Cluster
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
-from tests.rig import apt, debian_tree, kubernetes
-from tests.rig.cluster import Cluster
-from tests.stage.backed_up import back_up_image
-from tests.stage.cloud import until
-from tests.stage.namespace import Namespace, secret
-from tests.stage.required import required_rig
+from tests.fixtures.backed_up import back_up_image
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Namespace, secret
+from tests.fixtures.required import required_rig
 from tests.ui import samples
 from tests.ui.api_server import api_server
 from tests.ui.browser import PACKAGES, Browser

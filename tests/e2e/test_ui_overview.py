@@ -10,9 +10,9 @@ import pytest
 
 from tests.e2e.conftest import Running
 from tests.e2e.test_ui import browser  # noqa: F401
-from tests.stage.cloud import Content, until
-from tests.stage.namespace import phase_of
-from tests.stage.person import Person
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.namespace import phase_of
+from tests.fixtures.person import Person
 from tests.ui.browser import Browser
 from tests.ui.command import command, user
 

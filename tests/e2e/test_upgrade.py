@@ -5,11 +5,11 @@ from contextlib import suppress
 
 import pytest
 
-from tests.stage.cloud import until
-from tests.stage.gate import Hold
-from tests.stage.installation import SECONDS, Installation
-from tests.stage.namespace import GROUP, Refused, condition
-from tests.stage.releases import RELEASES, stored, unpack
+from tests.fixtures.cloud import until
+from tests.fixtures.gate import Hold
+from tests.fixtures.installation import SECONDS, Installation
+from tests.fixtures.namespace import GROUP, Refused, condition
+from tests.fixtures.releases import RELEASES, stored, unpack
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(2400)]
 

@@ -12,11 +12,11 @@ from cinderbank.api.suspension import SUSPEND_ANNOTATION
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, bucket, unique, wait_for_pvcs  # noqa: F401
 from tests.e2e.test_pvcs import bound
 from tests.e2e.without_nodes import STATEFUL_SET, TEAM_POLICY, administrator, digests, wait_for_backups, write_data
-from tests.stage import runbook, velero
-from tests.stage.bucket import Bucket
-from tests.stage.cluster_bank import CREATE, limited_to, site_down
-from tests.stage.docs import blocks
-from tests.stage.namespace import condition, phase_of
+from tests.fixtures import runbook, velero
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cluster_bank import CREATE, limited_to, site_down
+from tests.fixtures.docs import blocks
+from tests.fixtures.namespace import condition, phase_of
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly, pytest.mark.disaster]
 

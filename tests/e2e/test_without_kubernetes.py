@@ -18,14 +18,14 @@ from typing import Any
 import pytest
 
 from cinderbank.cli.backends.local import MAX_PARALLEL_RUNS
-from tests.rig import s3
-from tests.stage.bank_shell import BankShell
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Content, until
-from tests.stage.docs import blocks, shell
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Stage
+from tests.environment import s3
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import blocks, shell
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import Stage
 
 
 class Shell:

@@ -7,14 +7,14 @@ from pathlib import Path
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, volume_id
 from tests.e2e.test_pvcs import STORAGE_CLASS, claim
-from tests.rig.up import up
-from tests.stage.cloud import MIB, until
-from tests.stage.cluster_bank import User
-from tests.stage.docs import prepared
-from tests.stage.namespace import Namespace, Object
-from tests.stage.operator_process import ROOT
-from tests.stage.shop import delete_with_volumes
-from tests.stage.site import OPERATOR_NAMESPACE, Site
+from tests.environment.up import up
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.cluster_bank import User
+from tests.fixtures.docs import prepared
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.shop import delete_with_volumes
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site
 
 LABELS = {"app": "db"}
 STATEFUL_SET: Object = {

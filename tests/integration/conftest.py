@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.kube.client import KubeApi
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Site, Stage
 
 
 @pytest.fixture(scope="module")

@@ -13,11 +13,11 @@ import pytest
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.client import connect
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
-from tests.rig.helm import helm
-from tests.stage.cloud import until
-from tests.stage.docs import shell
-from tests.stage.namespace import Object, phase_of
-from tests.stage.site import OPERATOR_ACCOUNT, ROOT, Site, Stage
+from tests.environment.helm import helm
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import shell
+from tests.fixtures.namespace import Object, phase_of
+from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, Site, Stage
 
 SECONDS = 240
 KEPT_BY, POLICY, FINALIZER = "cinderbank.io/kept-by", "cinderbank.io/reclaim-policy", "cinderbank.io/swap"

@@ -10,10 +10,10 @@ import yaml
 
 from cinderbank.kube.active_runs import CONFIG_MAP_NAME as RUNNING
 from cinderbank.metrics import GAUGES, Metrics
-from tests.rig.helm import helm
-from tests.rig.up import up
-from tests.stage.prometheus import CHART, DASHBOARD, RULES
-from tests.stage.required import required_rig
+from tests.environment.helm import helm
+from tests.environment.up import up
+from tests.fixtures.prometheus import CHART, DASHBOARD, RULES
+from tests.fixtures.required import required_rig
 
 BANK = 'namespace="shop",name="main"'
 POLICY = 'namespace="shop",name="nightly"'

@@ -12,10 +12,10 @@ from cinderbank.controllers.bank.reconciler import KEPT_CHECKS
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, sample
-from tests.stage.cloud import until
-from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import GROUP, Namespace, Object, Refused, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site
 
 pytestmark = pytest.mark.timeout(1200)
 

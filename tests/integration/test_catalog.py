@@ -15,9 +15,9 @@ from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample
 from tests.fakes.many_backups import numbered, numbered_id, seal_body, seal_one
-from tests.stage.namespace import Namespace, Object, Refused, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site
+from tests.fixtures.namespace import Namespace, Object, Refused, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -41,11 +41,11 @@ from cinderbank.runs.state import (
     TempResource,
     Transport,
 )
-from tests.rig.cluster import ApiError, Cluster
-from tests.rig.kubernetes import cluster as rig_cluster
-from tests.stage.namespace import Namespace, Refused
-from tests.stage.required import required_rig
-from tests.stage.site import install
+from tests.environment.cluster import ApiError, Cluster
+from tests.environment.kubernetes import cluster as rig_cluster
+from tests.fixtures.namespace import Namespace, Refused
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import install
 
 ROOT = Path(__file__).resolve().parents[2]
 OPERATOR_NAMESPACE = "cinderbank-system"

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.rig.helm import helm
-from tests.stage.cloud import until
-from tests.stage.docs import shell
-from tests.stage.namespace import Namespace, Refused
-from tests.stage.releases import RELEASES
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
+from tests.environment.helm import helm
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import shell
+from tests.fixtures.namespace import Namespace, Refused
+from tests.fixtures.releases import RELEASES
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"

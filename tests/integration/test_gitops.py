@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.fixtures.controllers import remove_finalizers
+from tests.fixtures.namespace import Namespace, Object, Refused, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import GROUP, Site, Stage, backup
 from tests.gitops import argocd, flux
 from tests.gitops.every_kind import RECORDERS, recorded
-from tests.stage.controllers import remove_finalizers
-from tests.stage.namespace import Namespace, Object, Refused, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import GROUP, Site, Stage, backup
 
 pytestmark = pytest.mark.timeout(1200)
 

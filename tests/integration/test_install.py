@@ -14,12 +14,12 @@ from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.jobs import IDENTITY_VOLUME
 from cinderbank.kube.pvc.client import KubePvcs
-from tests.rig.helm import helm
-from tests.stage.cloud import until
-from tests.stage.docs import blocks, chart_values, shell
-from tests.stage.namespace import Namespace
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
+from tests.environment.helm import helm
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import blocks, chart_values, shell
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
 
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"

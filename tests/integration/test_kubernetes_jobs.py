@@ -10,13 +10,13 @@ import pytest
 
 from cinderbank.kube.jobs import KIND_LABEL, OBJECT_ANNOTATION
 from cinderbank.stores.s3.store import S3Store
+from tests.fixtures.cloud import until
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import Namespace, Object, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import OPERATOR_NAMESPACE, Site
+from tests.fixtures.stand_in_node import StandInNode, node_for_jobs
 from tests.integration.test_bank_check import LIMIT_SECONDS, a_check, ended, home, intact, store  # noqa: F401
-from tests.stage.cloud import until
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import Namespace, Object, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import OPERATOR_NAMESPACE, Site
-from tests.stage.stand_in_node import StandInNode, node_for_jobs
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -11,11 +11,11 @@ import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.bank.format.records import BankHeader
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import until
-from tests.stage.namespace import Namespace, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site, backup, restore
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import Site, backup, restore
 
 pytestmark = pytest.mark.timeout(1200)
 

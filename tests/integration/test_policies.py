@@ -24,8 +24,8 @@ from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, read_run
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.object_store import MemoryStore
-from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
-from tests.stage.site import Site
+from tests.fixtures.namespace import GROUP, Namespace, Object, Refused, condition
+from tests.fixtures.site import Site
 from tests.unit.controllers.policy.test_reconciler import TEMPLATE, FakeClouds
 from tests.unit.policy.children import volume, volume_id
 

@@ -13,12 +13,12 @@ import pytest
 import yaml
 
 from cinderbank.kube.pvc.client import SELECTED_NODE
-from tests.rig.helm import helm
-from tests.stage.cloud import until
-from tests.stage.docs import shell
-from tests.stage.namespace import Namespace, Object
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import OPERATOR_ACCOUNT, ROOT, Site
+from tests.environment.helm import helm
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import shell
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, Site
 
 SECONDS = 240
 POLICY, CLAIM = (

@@ -3,12 +3,12 @@
 import pytest
 
 from cinderbank.api.kinds import RESOURCES
+from tests.environment.cluster import Cluster
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Namespace
 from tests.integration.test_crds import GROUP, OPERATOR_NAMESPACE, ROOT, in_namespace
 from tests.integration.test_crds import cluster as cluster
 from tests.integration.test_crds import namespace as namespace
-from tests.rig.cluster import Cluster
-from tests.stage.cloud import until
-from tests.stage.namespace import Namespace
 
 OPERATOR = f"system:serviceaccount:{OPERATOR_NAMESPACE}:cinderbank-operator"
 

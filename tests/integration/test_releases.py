@@ -8,8 +8,8 @@ import pytest
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
-from tests.stage.namespace import Refused
-from tests.stage.releases import GOLDEN, RELEASES, samples, shared_cluster, stored, without_removed_fields
+from tests.fixtures.namespace import Refused
+from tests.fixtures.releases import GOLDEN, RELEASES, samples, shared_cluster, stored, without_removed_fields
 
 STRICT = ("--server-side", "--validate=strict")
 

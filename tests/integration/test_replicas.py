@@ -16,11 +16,11 @@ import pytest
 import yaml
 
 from cinderbank.kube.leader_election import LEASE_NAME
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.operator_process import ROOT, OperatorProcess
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, Stage, backup
 from tests.integration.test_operator_process import LIMIT_SECONDS, VOLUME, metric
-from tests.stage.cloud import until
-from tests.stage.namespace import Namespace, Object
-from tests.stage.operator_process import ROOT, OperatorProcess
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, Stage, backup
 
 pytestmark = pytest.mark.timeout(1200)
 

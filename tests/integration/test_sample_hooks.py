@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from cinderbank.kube.hooks import FOLDER
-from tests.rig import conda
-from tests.rig.paths import cache
-from tests.stage.cloud import until
-from tests.stage.databases import sample_hooks
+from tests.environment import conda
+from tests.environment.paths import cache
+from tests.fixtures.cloud import until
+from tests.fixtures.databases import sample_hooks
 from tests.unit.kube.test_hooks import Container
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(900)]

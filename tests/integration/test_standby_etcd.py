@@ -18,10 +18,10 @@ from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES
 from cinderbank.facts import MIB
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.status_writer import apply_status
-from tests.rig import loopback
+from tests.environment import loopback
+from tests.fixtures.namespace import Object
+from tests.fixtures.site import Site
 from tests.simulation.support.processes import ROOT, environment
-from tests.stage.namespace import Object
-from tests.stage.site import Site
 
 LIMIT_MIB = 100
 

@@ -24,8 +24,8 @@ from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
 from tests.fakes.kubeconfigs import session_with
-from tests.stage.namespace import Namespace, Object, Refused
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
+from tests.fixtures.namespace import Namespace, Object, Refused
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
 
 KIND = "VolumeBackup"
 MEMORY = Memory(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")

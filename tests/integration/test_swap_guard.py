@@ -11,9 +11,9 @@ from functools import partial
 import pytest
 import yaml
 
-from tests.stage.cloud import until
-from tests.stage.namespace import Refused
-from tests.stage.site import ROOT, restore
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Refused
+from tests.fixtures.site import ROOT, restore
 
 SECONDS = 240
 GIB = 1 << 30

@@ -14,6 +14,9 @@ from cinderbank.api.view import AnyKind
 from cinderbank.kube.paths import kind_path
 from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import GROUP, Namespace, Refused, secret
+from tests.fixtures.site import OPERATOR_NAMESPACE, ROOT
 from tests.simulation.support.isolation_cases import (
     BACKUP,
     BANK,
@@ -25,9 +28,6 @@ from tests.simulation.support.isolation_cases import (
     RESTORE,
     STANDBY,
 )
-from tests.stage.cloud import until
-from tests.stage.namespace import GROUP, Namespace, Refused, secret
-from tests.stage.site import OPERATOR_NAMESPACE, ROOT
 
 SECONDS = 60
 CANARY = "confidential"

@@ -3,8 +3,8 @@
 import os
 
 from cinderbank.kube.paths import kind_path
-from tests.stage.cloud import until
-from tests.stage.site import Site
+from tests.fixtures.cloud import until
+from tests.fixtures.site import Site
 from tests.ui import samples
 from tests.ui.command import command, store, user
 

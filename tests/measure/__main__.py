@@ -13,8 +13,8 @@ from pathlib import Path
 
 import coverage
 
+from tests.environment.paths import CLONE
 from tests.measure.choice import Measurement, choose_files
-from tests.rig.paths import CLONE
 from tests.suites import environment
 from tests.tiers import MEASUREMENTS, ON_FAKES, REQUIRED_CORE_FILES
 

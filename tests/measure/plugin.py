@@ -12,7 +12,7 @@ from pathlib import Path
 import coverage
 import pytest
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 
 def cpu_seconds():

@@ -28,11 +28,11 @@ from cinderbank.kube.objects import BACKUP_BANK, Key
 from cinderbank.process import SystemClock
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from tests.environment.rig import Rig
 from tests.fakes.context import FakeContext
 from tests.fakes.many_backups import numbered, seal_one
-from tests.rig.rig import Rig
-from tests.stage.namespace import Namespace
-from tests.stage.site import Stage
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import Stage
 
 PAGE = 1000
 """Rows of one LIST of S3."""

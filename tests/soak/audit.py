@@ -6,10 +6,10 @@ import struct
 from pathlib import Path
 from typing import Any
 
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.gate import Gate
 from tests.independent_reader.read_bank import Bank
 from tests.soak.ledger import Ledger, State
-from tests.stage.bucket import Bucket
-from tests.stage.gate import Gate
 
 KEPT = re.compile("(second/)?bank[.]json|sites/[^/]+/(second/)?(tombs|writers|seals|rolls)/.*")
 """What needs no backup that names it; which seals there are is compared by itself."""

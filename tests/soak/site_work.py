@@ -6,12 +6,12 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from tests.rig.openstack.volumes import nfs_file
+from tests.environment.openstack.volumes import nfs_file
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import GIB, MIB, until
+from tests.fixtures.namespace import GROUP, TERMINAL, Namespace, Object, condition, phase_of
+from tests.fixtures.site import Site, backup, restore
 from tests.soak.ledger import Entry, Ledger, State
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import GIB, MIB, until
-from tests.stage.namespace import GROUP, TERMINAL, Namespace, Object, condition, phase_of
-from tests.stage.site import Site, backup, restore
 
 LIMIT_SECONDS = 900.0
 """Only what never comes is given up."""

@@ -13,17 +13,17 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from tests.rig import s3 as rig_s3
-from tests.rig.sigv4 import Keys
+from tests.environment import s3 as rig_s3
+from tests.environment.sigv4 import Keys
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import MIB, Content, until
+from tests.fixtures.gate import Gate
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import Site, Stage
 from tests.soak.audit import audit_bank, audit_trace
 from tests.soak.ledger import Ledger
 from tests.soak.site_work import LIMIT_SECONDS, SiteWork
-from tests.stage.bank_shell import BankShell
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import MIB, Content, until
-from tests.stage.gate import Gate
-from tests.stage.namespace import Namespace
-from tests.stage.site import Site, Stage
 
 OTHER = {"a": "b", "b": "a"}
 KINDS = ("backup", "restore of the other's", "deletion", "collection")

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.rig import kubernetes
-from tests.rig.paths import CLONE
-from tests.rig.rig import Rig
-from tests.stage.namespace import Namespace
-from tests.stage.site import install
+from tests.environment import kubernetes
+from tests.environment.paths import CLONE
+from tests.environment.rig import Rig
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import install
 
 ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 

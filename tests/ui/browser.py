@@ -12,7 +12,7 @@ from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 PACKAGES = ("chromium", "chromium-driver", "fonts-inter")
 

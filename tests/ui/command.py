@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from cinderbank.kube.paths import kind_path
-from tests.rig import loopback
-from tests.rig.cluster import Cluster
-from tests.stage.namespace import Namespace, Object
+from tests.environment import loopback
+from tests.environment.cluster import Cluster
+from tests.fixtures.namespace import Namespace, Object
 
 
 def post(url: str, secret: str, request: object, **headers: str) -> tuple[int, Any]:

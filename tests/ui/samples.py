@@ -9,8 +9,8 @@ from typing import Any
 from cinderbank import lineage
 from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, run_label
-from tests.stage.namespace import GROUP, Object
-from tests.stage.site import CREDENTIALS
+from tests.fixtures.namespace import GROUP, Object
+from tests.fixtures.site import CREDENTIALS
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 MAIN = {"name": "main"}

@@ -20,7 +20,7 @@ from cinderbank.cli.command import build_parser, options_of
 from cinderbank.controllers.cluster_bank.defaults import missing_references
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import API_VERSION
-from tests.stage.docs import chart_values
+from tests.fixtures.docs import chart_values
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted(

@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 CASES = {
     "Incremental backups": ["e2e/test_incremental.py"],

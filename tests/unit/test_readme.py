@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.stage.readme import COMMANDS, try_it
+from tests.fixtures.readme import COMMANDS, try_it
 
 
 def test_four_commands_import_list_check_and_export_a_file(tmp_path):

@@ -12,7 +12,7 @@ from tests.bench.ceph import CONTENTS, one_percent
 from tests.bench.figures import Results, figures
 from tests.bench.measurement import Measurement, PartResult, summary
 from tests.bench.tables import MIB
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 README = (CLONE / "README.md").read_text()
 BULLETS = re.findall(r"(?m)^- .*", README.partition("\n## ")[0])

@@ -5,10 +5,10 @@ import shlex
 
 import pytest
 
+from tests.fixtures import cluster_bank, runbook
+from tests.fixtures.docs import block_under
+from tests.fixtures.operator_process import ROOT
 from tests.simulation.support.one_team import other_site
-from tests.stage import cluster_bank, runbook
-from tests.stage.docs import block_under
-from tests.stage.operator_process import ROOT
 
 TEXT = (ROOT / runbook.PAGE).read_text()
 SCREEN_LINES = 32

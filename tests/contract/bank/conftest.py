@@ -27,11 +27,11 @@ from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.extra_server import EXTRA
+from tests.environment import s3 as rig_s3
+from tests.environment.rig import Rig, RigIsDown
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
-from tests.rig import s3 as rig_s3
-from tests.rig.rig import Rig, RigIsDown
-from tests.stage.required import missing
+from tests.fixtures.required import missing
 
 DIRECTORY = "directory"
 RIG_ENV = Path(__file__).parents[3] / ".rig" / "env"
@@ -73,7 +73,7 @@ def _uses_extra(item: pytest.Item) -> bool:
 def rig_environment() -> dict[str, str]:
     """What the rig tells of itself; without one the test is skipped, or fails where none may be."""
     if not RIG_ENV.exists():
-        missing("no rig is up: python3 -m tests.rig up")
+        missing("no rig is up: python3 -m tests.environment up")
     rows = (line.partition("=") for line in RIG_ENV.read_text().splitlines() if "=" in line)
     return {name: value for name, _, value in rows if not name.startswith("#")}
 

@@ -4,9 +4,9 @@ import json
 import os
 from dataclasses import asdict, dataclass
 
-from tests.rig.commands import run
-from tests.rig.s3 import Store
-from tests.rig.sigv4 import Keys
+from tests.environment.commands import run
+from tests.environment.s3 import Store
+from tests.environment.sigv4 import Keys
 
 VARIABLE = "CINDERBANK_S3_SERVER"
 
@@ -18,7 +18,7 @@ class ExtraServer:
     endpoint: str
     access_key: str
     secret_key: str
-    """The keys may create buckets. On radosgw, their user has the ID `tests.rig.openstack.ceph.RADOSGW_USER`."""
+    """The keys may create buckets. On radosgw, their user has the ID `tests.environment.openstack.ceph.RADOSGW_USER`."""
     version: str = ""
     """For example `18.2.7`."""
     admin: tuple[str, ...] = ()

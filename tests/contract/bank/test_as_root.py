@@ -13,7 +13,7 @@ import pytest
 from cinderbank.cli.output.destination import Destination
 from tests.contract.bank.test_directory import MIB, command, mount, shell  # noqa: F401
 from tests.fakes.system_calls import forked
-from tests.stage.required import missing
+from tests.fixtures.required import missing
 from tests.unit.cli.forked import ended
 
 USER = 65534

@@ -14,9 +14,9 @@ from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CopyTransfer
 from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, Place, nightly, place
+from tests.environment.s3_servers import SEAWEEDFS
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
-from tests.rig.s3_servers import SEAWEEDFS
 
 CONTENT = sample("tzrsztzz" * 5, tail=1000)
 CHANGED = CONTENT[:CHUNK] + b"changed".ljust(CHUNK, b"!") + CONTENT[2 * CHUNK :]

@@ -25,11 +25,11 @@ from cinderbank.stores.filesystem import FilesystemStore
 from tests.bench.disk_tools import RCLONE
 from tests.contract.bank.conftest import nightly, variants
 from tests.contract.bank.test_moto import address, new_bucket  # noqa: F401
+from tests.environment import apt, conda, paths
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.fakes.system_calls import die_before, forked
-from tests.rig import apt, conda, paths
-from tests.stage.required import missing, required_rig
+from tests.fixtures.required import missing, required_rig
 
 CONTENT = sample("rtzr" * 5, tail=100)
 MIB = 1 << 20

@@ -18,8 +18,8 @@ from minio import Minio
 from cinderbank.bank.verify.store_check import probe
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of
+from tests.environment.s3 import CHOICES, SWIFT, Store
 from tests.fakes.backups import SITE
-from tests.rig.s3 import CHOICES, SWIFT, Store
 
 PAGE = Path(__file__).parents[3] / "docs/reference/s3-stores.md"
 pytestmark = pytest.mark.timeout(1200)

@@ -30,11 +30,11 @@ from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready, variants
 from tests.contract.bank.extra_server import EXTRA
+from tests.environment import s3 as rig_s3
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
-from tests.rig import s3 as rig_s3
-from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
+from tests.fixtures.locked_bucket import PREFIX, LockedBucket, aged_bank
 
 SERVERS = (rig_s3.MINIO, rig_s3.RADOSGW)
 HOUR = timedelta(hours=1)

@@ -8,7 +8,7 @@ from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES
 from cinderbank.bank.store.interface import ListingRow, ObjectStore, PeekResult, peek
 from cinderbank.errors import DataCorrupt
 from tests.contract.bank.conftest import CONDITIONAL_PUT, STORES, variants
-from tests.rig.s3 import MINIO, RADOSGW
+from tests.environment.s3 import MINIO, RADOSGW
 
 pytestmark = pytest.mark.parametrize("store", variants(STORES, in_ci=["memory", MINIO, RADOSGW]), indirect=True)
 

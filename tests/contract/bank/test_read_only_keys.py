@@ -10,8 +10,8 @@ from cinderbank.errors import Forbidden
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready
+from tests.environment import s3 as rig_s3
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
-from tests.rig import s3 as rig_s3
 
 CONTENT = sample("trz", tail=10)
 

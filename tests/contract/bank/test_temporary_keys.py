@@ -20,10 +20,10 @@ from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.contract.bank.conftest import location_of, ready
+from tests.environment import s3 as rig_s3
+from tests.environment.rig import Rig
 from tests.fakes.s3_server import Answer, serving
-from tests.rig import s3 as rig_s3
-from tests.rig.rig import Rig
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 
 AUDIENCE = "sts.example.org"
 ROLE = (

@@ -3,15 +3,15 @@
 import os
 import shutil
 
-from tests.rig.ceph_cluster import OSDS, CephCluster
-from tests.rig.openstack import ceph
-from tests.rig.paths import CLONE
-from tests.rig.rig import Rig
+from tests.environment.ceph_cluster import OSDS, CephCluster
+from tests.environment.openstack import ceph
+from tests.environment.paths import CLONE
+from tests.environment.rig import Rig
 
 VARIABLE = "CINDERBANK_CEPH"
 RELEASE = os.environ.get(VARIABLE, "")
 """Set by release.py."""
-ADMIN = CLONE / "tests/rig/openstack/drivers/rig_ceph_admin.py"
+ADMIN = CLONE / "tests/environment/openstack/drivers/rig_ceph_admin.py"
 
 
 def data_pool(volumes_pool: str) -> str:

@@ -9,8 +9,8 @@ import pytest
 from tests.contract.ceph.backups import Backups
 from tests.contract.ceph.clusters import RELEASE, Ceph, OwnCeph, SharedCeph
 from tests.contract.ceph.images import Pools, own_pools
-from tests.rig import ceph_cluster
-from tests.stage.required import missing, required_rig
+from tests.environment import ceph_cluster
+from tests.fixtures.required import missing, required_rig
 
 collect_ignore = [] if RELEASE else ["test_release.py"]
 
@@ -23,7 +23,7 @@ def ceph() -> Iterator[Ceph]:
         return
     rig = required_rig()
     if not rig.supervisor.is_running("ceph-osd"):
-        missing("Ceph is not up: python3 -m tests.rig up --only ceph")
+        missing("Ceph is not up: python3 -m tests.environment up --only ceph")
     yield SharedCeph(rig)
 
 

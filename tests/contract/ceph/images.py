@@ -14,8 +14,8 @@ from cinderbank.ceph.credentials import read_access
 from cinderbank.facts import SnapshotId, VolumeId
 from cinderbank.ports.ceph import CephAccess, RbdVolume
 from tests.contract.ceph.clusters import Ceph
-from tests.rig.openstack.ceph import image_pool
-from tests.rig.openstack.ceph import pool as volume_pool
+from tests.environment.openstack.ceph import image_pool
+from tests.environment.openstack.ceph import pool as volume_pool
 
 ORDER = 16
 OBJECT = 1 << ORDER

@@ -9,7 +9,7 @@ from typing import Any
 
 from tests.contract.ceph.clusters import OwnCeph
 from tests.contract.ceph.images import Pools
-from tests.rig.ceph_cluster import OSDS
+from tests.environment.ceph_cluster import OSDS
 
 Pgs = dict[str, dict[str, Any]]
 """The report of each PG, by its id."""

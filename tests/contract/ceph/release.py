@@ -14,10 +14,10 @@ import uuid
 
 from tests.contract.bank.extra_server import ExtraServer
 from tests.contract.ceph.clusters import VARIABLE
-from tests.rig import ceph_cluster, ceph_trees, s3
-from tests.rig.commands import DIES_WITH_US
-from tests.rig.openstack.ceph import RADOSGW_USER
-from tests.rig.paths import CLONE
+from tests.environment import ceph_cluster, ceph_trees, s3
+from tests.environment.commands import DIES_WITH_US
+from tests.environment.openstack.ceph import RADOSGW_USER
+from tests.environment.paths import CLONE
 
 PYTEST = (*DIES_WITH_US, sys.executable, "-m", "pytest", "-q", "--durations=5")
 LIBRARIES = "usr/lib/x86_64-linux-gnu"

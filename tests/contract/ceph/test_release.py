@@ -15,8 +15,8 @@ from tests.contract.ceph.clusters import OwnCeph
 from tests.contract.ceph.images import Pools
 from tests.contract.ceph.placement import Placement
 from tests.contract.ceph.test_transport import bytes_to_read, filled
-from tests.rig.ceph_trees import OF_IMAGE, SUITES
-from tests.rig.paths import CLONE
+from tests.environment.ceph_trees import OF_IMAGE, SUITES
+from tests.environment.paths import CLONE
 
 pytestmark = pytest.mark.nightly
 

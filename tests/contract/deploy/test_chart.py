@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from cinderbank.config import load_settings
-from tests.rig.helm import helm
+from tests.environment.helm import helm
 
 ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/chart"

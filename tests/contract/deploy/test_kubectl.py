@@ -8,10 +8,10 @@ import pytest
 
 from cinderbank import kube_yaml
 from cinderbank.kube.kubeconfig import Kubeconfig
+from tests.environment import conda
+from tests.environment.paths import cache
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fakes.kubeconfigs import MERGES, write_kubeconfigs
-from tests.rig import conda
-from tests.rig.paths import cache
 
 WORDS = (
     "y Y n N yes NO on Off true null Null ~ << = .inf -.Inf +.INF .NaN 0o17 0O17 0X1F -0x_f 0B11 0b-1 -0b1 1_000 08 0129"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import yaml
 
-from tests.rig.helm import helm
-from tests.stage.docs import shell
+from tests.environment.helm import helm
+from tests.fixtures.docs import shell
 from tests.unit.deploy.test_workflows import JOBS, PROJECT, ROOT, script
 
 

@@ -7,8 +7,8 @@ import subprocess
 import yaml
 
 from tests import nightly
-from tests.rig import conda
-from tests.rig.paths import CLONE, cache
+from tests.environment import conda
+from tests.environment.paths import CLONE, cache
 
 WORKFLOWS = CLONE / ".github/workflows"
 

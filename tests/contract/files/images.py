@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.rig import debian_tree
+from tests.environment import debian_tree
 
 KIB = 1024
 SIZE_BYTES = 400 << 20

@@ -28,14 +28,14 @@ from cinderbank.file_restore.extract import write_tree
 from cinderbank.file_restore.filesystems import open_guest_volume
 from cinderbank.file_restore.guestfish import GuestfishError
 from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
+from tests.environment import debian_tree
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
-from tests.rig import debian_tree
-from tests.stage.backed_up import back_up_image
-from tests.stage.docs import block_under, shell
-from tests.stage.operator_process import ROOT
+from tests.fixtures.backed_up import back_up_image
+from tests.fixtures.docs import block_under, shell
+from tests.fixtures.operator_process import ROOT
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
 MIB, NOBODY = 1 << 20, 65534

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.transfer.disk_import.partition_table import PartitionTable, read_partition_table
-from tests.rig import debian_tree
+from tests.environment import debian_tree
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]  # the Debian tree takes minutes to build
 

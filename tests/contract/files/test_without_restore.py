@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from tests.rig import debian_tree
-from tests.stage.docs import blocks, cli_program, shell
+from tests.environment import debian_tree
+from tests.fixtures.docs import blocks, cli_program, shell
 
 GREETING = "booted-from-the-bank"
 

@@ -22,9 +22,9 @@ from cinderbank.transfer.disk_import.image_formats import detect_format as forma
 from cinderbank.transfer.disk_import.local_disk import open_disk
 from tests.contract.images.test_qemu_img import qemu_img
 from tests.fakes.partitioned_disks import DISK_BYTES, EFI, gpt_disk, mbr_disk
-from tests.stage.cloud import until
-from tests.stage.operator_process import ROOT
-from tests.stage.required import missing
+from tests.fixtures.cloud import until
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.required import missing
 
 MIB = 1 << 20
 SIZE = 21 * MIB + 512

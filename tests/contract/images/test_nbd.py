@@ -17,13 +17,13 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.nbd.server import MAX_CLIENTS, nbd_uri, serve_backup
+from tests.environment import debian_tree
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
-from tests.rig import debian_tree
-from tests.stage.backed_up import back_up_image
-from tests.stage.operator_process import ROOT
-from tests.stage.required import missing
+from tests.fixtures.backed_up import back_up_image
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.required import missing
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_upgrade import GOLDEN, Golden
 
@@ -45,7 +45,7 @@ def run(*words):
     try:
         return subprocess.run(list(map(str, words)), capture_output=True, text=True, timeout=300)
     except FileNotFoundError:
-        missing(f"{words[0]} is not installed: python3 -m tests.rig up")
+        missing(f"{words[0]} is not installed: python3 -m tests.environment up")
 
 
 def is_identical(client, uri, original):

@@ -12,7 +12,7 @@ from cinderbank.errors import Unsupported
 from cinderbank.transfer.image_reader import decode_vdi
 from cinderbank.transfer.image_writer import Qcow2Layout
 from tests.fakes.disk_images import cut, joined, qcow2_with
-from tests.stage.required import missing
+from tests.fixtures.required import missing
 
 MIB = 1 << 20
 SIZE = 20 * MIB + 512
@@ -22,7 +22,7 @@ def qemu_img(*arguments: object) -> str:
     """Its output; a failure shows its words."""
     tool = shutil.which("qemu-img")
     if tool is None:
-        missing("qemu-img is missing: python3 -m tests.rig up installs it")
+        missing("qemu-img is missing: python3 -m tests.environment up installs it")
     command = [tool, *map(str, arguments)]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -24,11 +24,11 @@ from cinderbank.ports.jobs import CheckEnded
 from tests.fakes.backups import back_up, sample
 from tests.fakes.s3_server import serving
 from tests.fakes.sts import Expiring
-from tests.stage.cloud import until
-from tests.stage.operator_process import ROOT
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
-from tests.stage.stand_in_node import StandInNode
+from tests.fixtures.cloud import until
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Site, Stage
+from tests.fixtures.stand_in_node import StandInNode
 from tests.unit.jobs.test_credential_renewal import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
     ACCESS,

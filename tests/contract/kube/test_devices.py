@@ -13,15 +13,15 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.client import connect
 from cinderbank.kube.objects import Key
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from tests.environment import devices as nodes
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext
 from tests.fakes.devices import FakeDevices
 from tests.fakes.faults import Faults
-from tests.rig import devices as nodes
-from tests.stage.cloud import until
-from tests.stage.required import required_rig
-from tests.stage.site import Stage
+from tests.fixtures.cloud import until
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Stage
 
 SECONDS = 240
 FINALIZER = "external-attacher/cinder-csi-openstack-org"

@@ -25,10 +25,10 @@ from tests.fakes.claims import NAMESPACE, FakeClaims
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
-from tests.stage.cloud import until
-from tests.stage.namespace import Namespace
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Site, Stage
 
 VOLUME_ID = VolumeId("0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01")
 

@@ -16,7 +16,7 @@ def clouds_of_the_rig() -> Path:
     named = os.environ.get("OS_CLIENT_CONFIG_FILE")
     path = Path(named) if named else ROOT / ".rig" / "clouds.yaml"
     if not path.exists():
-        pytest.skip("no rig is up: python3 -m tests.rig up")
+        pytest.skip("no rig is up: python3 -m tests.environment up")
     return path
 
 

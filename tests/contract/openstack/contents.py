@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.fakes.contents import BACKED, disk_image
-from tests.stage.disk_images import head
+from tests.fixtures.disk_images import head
 
 
 def real_bytes(content: str) -> bytes:

@@ -19,7 +19,7 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
-from tests.stage.cloud import without_keep_alive
+from tests.fixtures.cloud import without_keep_alive
 
 GIVE_UP_SECONDS = 270.0
 

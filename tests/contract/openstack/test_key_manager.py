@@ -9,11 +9,11 @@ from cinderbank.errors import SourceGone
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.ports.cloud import KeyManager, KeyManagerSecret
 from tests.contract.openstack.site import RealSite
+from tests.environment.up import up
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.key_manager import FakeKeyManager
-from tests.rig.up import up
 
 KEY = KeyManagerSecret(os.urandom(32), "symmetric", "aes", 256)
 

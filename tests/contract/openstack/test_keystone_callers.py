@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.rig.openstack.seed import write_clouds
-from tests.stage.required import required_rig
+from tests.environment.openstack.seed import write_clouds
+from tests.fixtures.required import required_rig
 
 pytestmark = pytest.mark.nightly
 

@@ -10,11 +10,11 @@ from cinderbank.facts import GIB
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.runs.intents import OWNER_PROPERTY
 from tests.contract.openstack.site import FakeSite
+from tests.environment.openstack.root_disks import Snapshot
+from tests.environment.up import up
 from tests.fakes.nova import FakeNova
-from tests.rig.openstack.root_disks import Snapshot
-from tests.rig.up import up
-from tests.stage.guest import COPYING, booted
-from tests.stage.site import Stage
+from tests.fixtures.guest import COPYING, booted
+from tests.fixtures.site import Stage
 
 ACTIONS = {
     "SHUTOFF": "os-stop",

@@ -8,8 +8,8 @@ import pytest
 from cinderbank.errors import OverQuota
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage, free_amounts
 from tests.contract.openstack.site import FakeSite, RealSite, connected
-from tests.rig.openstack.seed import write_clouds
-from tests.stage.required import required_rig
+from tests.environment.openstack.seed import write_clouds
+from tests.fixtures.required import required_rig
 
 
 @pytest.fixture(scope="module", params=["fake", "real"])

@@ -12,15 +12,15 @@ from cinderbank.openstack.http import optional_service
 from cinderbank.openstack.neutron import OpenStackNeutron
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.server_creation import MICROVERSION, ServerCreator
+from tests.environment.openstack.nova import FLAVOR_ID, IMAGE_ID
+from tests.environment.up import up
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.network_api import OTHER_PROJECT, PAIRS, SECURITY
 from tests.fakes.server_sets import set_of
 from tests.fakes.small_cloud import RestoringCloud
-from tests.rig.openstack.nova import FLAVOR_ID, IMAGE_ID
-from tests.rig.up import up
-from tests.stage.cloud import until
-from tests.stage.networks import Networks
-from tests.stage.site import Stage
+from tests.fixtures.cloud import until
+from tests.fixtures.networks import Networks
+from tests.fixtures.site import Stage
 
 VIRTUAL_IPS = [{"ip_address": "192.0.2.200"}]
 

@@ -11,7 +11,7 @@ import sys
 from contextlib import suppress
 
 from tests.contract.bank.extra_server import ExtraServer
-from tests.rig import paths, swift, swift_tree
+from tests.environment import paths, swift, swift_tree
 
 
 def main() -> int:

@@ -11,8 +11,8 @@ import pytest
 
 from tests.contract.bank.conftest import RIG_ENV
 from tests.contract.bank.extra_server import EXTRA
-from tests.rig import paths, swift, swift_tree
-from tests.rig.s3 import SWIFT, Store
+from tests.environment import paths, swift, swift_tree
+from tests.environment.s3 import SWIFT, Store
 
 VERSION = ".".join(EXTRA.version.split(".")[:2]) if EXTRA and EXTRA.kind == SWIFT else swift_tree.NEWEST
 PREFIX = "team a+b/é"

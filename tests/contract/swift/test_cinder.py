@@ -5,9 +5,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.stage.cloud import MIB, Content
-from tests.stage.required import required_rig
-from tests.stage.site import Stage
+from tests.fixtures.cloud import MIB, Content
+from tests.fixtures.required import required_rig
+from tests.fixtures.site import Stage
 
 pytestmark = pytest.mark.nightly
 

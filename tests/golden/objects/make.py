@@ -29,7 +29,7 @@ CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 
 
 def main(release):
-    from tests.stage.releases import GOLDEN, unpack
+    from tests.fixtures.releases import GOLDEN, unpack
 
     folder = GOLDEN / release
     with tempfile.TemporaryDirectory() as temporary:
@@ -46,9 +46,9 @@ def main(release):
 
 
 def cluster(release, tree):
-    from tests.stage.installation import Installation
-    from tests.stage.required import required_rig
-    from tests.stage.site import Stage
+    from tests.fixtures.installation import Installation
+    from tests.fixtures.required import required_rig
+    from tests.fixtures.site import Stage
 
     with Installation(Stage(required_rig()).site("a"), release) as old:
         old.complete_samples(tree)

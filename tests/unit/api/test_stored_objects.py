@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.api.kinds import ALL_RESOURCES, RESOURCES
 from cinderbank.kube.summaries import summarize
-from tests.stage.releases import RELEASES, shared_cluster, stored, without_removed_fields
+from tests.fixtures.releases import RELEASES, shared_cluster, stored, without_removed_fields
 
 KINDS = {each.kind: each for each in ALL_RESOURCES}
 

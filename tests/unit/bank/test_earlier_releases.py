@@ -15,9 +15,9 @@ from cinderbank.bank.data.reader import BackupReader
 from tests.fakes.backups import SITE
 from tests.fakes.relatives import link_keys
 from tests.fakes.stamped_volume import stamp_keys
+from tests.fixtures.releases import RELEASES, unpack
 from tests.golden import make_families, make_stamps
 from tests.golden.make_patches import make
-from tests.stage.releases import RELEASES, unpack
 from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
 
 pytestmark = pytest.mark.nightly

@@ -17,7 +17,7 @@ from cinderbank.cli import main
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
-from tests.stage.releases import RELEASES
+from tests.fixtures.releases import RELEASES
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_upgrade import Golden

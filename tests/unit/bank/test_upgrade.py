@@ -25,7 +25,7 @@ from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import Crash, MemoryStore
-from tests.stage.releases import RELEASES
+from tests.fixtures.releases import RELEASES
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
 

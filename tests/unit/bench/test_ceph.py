@@ -13,8 +13,8 @@ from tests.bench.cinderbank_job import JobFailed, counted
 from tests.bench.figures import RATIOS, Ratio, figures
 from tests.bench.measurement import Measurement
 from tests.bench.options import parse
-from tests.rig.progress import Progress
-from tests.stage.cloud import MIB, Content
+from tests.environment.progress import Progress
+from tests.fixtures.cloud import MIB, Content
 from tests.unit.bench.test_report import part
 
 LARGE = Measurement(

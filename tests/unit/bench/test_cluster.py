@@ -13,8 +13,8 @@ from tests.bench.cluster_site import breakdown, run_selected
 from tests.bench.figures import figures
 from tests.bench.measurement import Measurement
 from tests.bench.options import parse
+from tests.environment.progress import Progress
 from tests.fakes.object_store import MemoryStore
-from tests.rig.progress import Progress
 from tests.unit.bench.test_report import part
 
 ROWS = [

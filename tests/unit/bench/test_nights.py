@@ -15,7 +15,7 @@ from tests.bench.measurement import Measurement
 from tests.bench.options import parse
 from tests.bench.recording import BLOCK_BYTES, Changes, Recorder
 from tests.bench.year import CHUNK_BLOCKS, moved
-from tests.rig.progress import Progress
+from tests.environment.progress import Progress
 from tests.unit.bench.test_report import part
 
 MIB = 1 << 20

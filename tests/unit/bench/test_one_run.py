@@ -8,7 +8,7 @@ import pytest
 from tests.bench import names, report
 from tests.bench.figures import figures
 from tests.bench.measurement import MIXED_RUNS, Run
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 RESULTS = report.read(CLONE / "docs")
 

@@ -16,7 +16,7 @@ from tests.bench.bench import Bench
 from tests.bench.figures import PEAK_RSS, RATIOS, Ratio, figures, noise, spread
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
 from tests.bench.options import PARTS
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 MACHINE = {"processor": "a | b", "cores": "2", "memory": "8 GiB"}
 PROMISED = {

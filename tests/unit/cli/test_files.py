@@ -12,7 +12,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.file_restore import filesystems
 from tests.fakes.backups import bank_on
-from tests.stage.backed_up import back_up_image
+from tests.fixtures.backed_up import back_up_image
 
 
 @pytest.fixture

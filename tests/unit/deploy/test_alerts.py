@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cinderbank.metrics import Metrics, render_metrics_reference
-from tests.stage.prometheus import QUERIES, RULES
+from tests.fixtures.prometheus import QUERIES, RULES
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from cinderbank.cli import main
-from tests.stage.releases import RELEASES
+from tests.fixtures.releases import RELEASES
 
 ROOT = Path(__file__).resolve().parents[3]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.stage.docs import shell
+from tests.fixtures.docs import shell
 
 ROOT = Path(__file__).resolve().parents[3]
 JOBS = {path.stem: yaml.safe_load(path.read_text())["jobs"] for path in ROOT.glob(".github/workflows/*.yaml")}

@@ -16,7 +16,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.hooks import FOLDER, PodHooks
 from tests.fakes.kube import FakeKube
 from tests.fakes.pods import add_pod
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 
 SESSION = {"before": "echo before >>ran; echo locked; cat; echo released >>ran", "readyLine": "locked"}
 

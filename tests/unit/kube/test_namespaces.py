@@ -17,8 +17,8 @@ from cinderbank.kube.namespaces import GRACE_PERIOD
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
-from tests.stage.cloud import until
-from tests.stage.namespace import condition
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import condition
 from tests.unit.controllers.context.test_orphans import BACKUP
 
 GREEN = {

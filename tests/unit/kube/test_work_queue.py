@@ -19,7 +19,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.watch import Informer
 from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, MAX_STEPS_IN_A_ROW, Workers, WorkQueue, is_between_steps
 from tests.fakes.kube_server import WatchedKube, serving
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 
 KEYS = st.sampled_from("abc")
 DELAYS = st.sampled_from([0.0, 0.5, 1.0, 30.0])

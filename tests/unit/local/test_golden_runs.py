@@ -13,8 +13,8 @@ from cinderbank.local.records import FileRecords
 from tests.fakes.backups import SITE, VOLUME
 from tests.fakes.restoring_cloud import RestoringCloud
 from tests.fakes.s3_server import serving
+from tests.fixtures.releases import RELEASES
 from tests.golden.make_runs import WORDS, run_folder, start
-from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[3]
 

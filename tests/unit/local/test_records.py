@@ -12,7 +12,7 @@ from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.local.records import FileRecords, Raw, RunFolder
 from cinderbank.runs.intents import LOST
 from cinderbank.runs.state import Phase, RunOutcome, RunReport, StepIntent
-from tests.stage.site import backup, restore
+from tests.fixtures.site import backup, restore
 
 NOW = datetime(2026, 12, 25, tzinfo=UTC)
 

@@ -17,7 +17,7 @@ from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, bank_on, sample
 from tests.fakes.nbd_client import READ, SIMPLE, request
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, database
-from tests.stage.backed_up import back_up_image
+from tests.fixtures.backed_up import back_up_image
 
 MIB = 1 << 20
 

@@ -9,8 +9,8 @@ from collections import Counter
 import pytest
 
 from cinderbank.policy.volume_selection import ChildState
+from tests.fixtures.releases import ROOT, unpack
 from tests.golden.eventful_histories import EventfulHistory, letters, policy_verdicts, prune_verdicts
-from tests.stage.releases import ROOT, unpack
 from tests.sweeps import sample_and_all
 
 RELEASE = "eb1d62bc"

@@ -13,9 +13,9 @@ from cinderbank.bank.catalog import run_choice
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.policy import consistency_groups
 from cinderbank.policy.consistency_groups import GroupKind
+from tests.fixtures.releases import ROOT, unpack
 from tests.golden.make_run_decisions import at_last_site, decisions, policy_verdicts, prune, read_histories
 from tests.golden.run_histories import History
-from tests.stage.releases import ROOT, unpack
 from tests.sweeps import sample_and_all
 
 RELEASE = "3eb6abe2"

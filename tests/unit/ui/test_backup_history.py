@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.lineage import CONSISTENT_TAG
-from tests.stage.namespace import Object
+from tests.fixtures.namespace import Object
 from tests.ui.samples import MAIN, NOW, backup, bank, check, condition, drill, made, point, running
 from tests.unit.ui.test_lists import lists
 

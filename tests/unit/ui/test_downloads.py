@@ -11,7 +11,7 @@ import pytest
 from cinderbank.errors import DataCorrupt
 from cinderbank.ui.downloads import INTERRUPTED_MESSAGE, Download, Downloads, safe_file_name
 from cinderbank.ui.server import UiServer
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 
 LOST = DataCorrupt("chunk 7 is lost")
 

@@ -6,7 +6,7 @@ from cinderbank import lineage
 from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.kube.summaries import summarize
 from cinderbank.ui.lists import Lists, build_lists
-from tests.stage.namespace import Object
+from tests.fixtures.namespace import Object
 from tests.ui.samples import (
     MAIN,
     NOW,

@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from cinderbank.ui.plans import Plans
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 from tests.simulation.support.processes import environment
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.ui.server import FILES, UiServer
-from tests.rig import loopback
+from tests.environment import loopback
 from tests.ui.command import post
 
 

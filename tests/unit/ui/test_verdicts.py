@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.stage.namespace import Object
+from tests.fixtures.namespace import Object
 from tests.ui.samples import ago, backup, made, policy, sample, team_bank, verdict, volume_id
 from tests.unit.ui.test_lists import lists
 

@@ -18,7 +18,7 @@ from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.runs import intents
 from cinderbank.stores.filesystem import FilesystemStore
 from tests.fakes.compute_api import ComputeApi
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import ended, hurry, started
 from tests.unit.openstack.cloud import Answer, Silence

@@ -22,7 +22,7 @@ from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.nova import ATTACHED_VOLUMES_KEY
 from cinderbank.runs.intents import BACKUP_TAG
 from tests.fakes.compute_api import ComputeApi
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 from tests.unit.cli.backends.test_servers import Nova, command
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import started

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.compute_api import ComputeApi
-from tests.stage.releases import unpack
+from tests.fixtures.releases import unpack
 from tests.unit.cli.backends.test_servers import command
 from tests.unit.openstack.cloud import Answer
 

@@ -18,7 +18,7 @@ from cinderbank.facts import GIB
 from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.nova import ATTACHED_VOLUMES_KEY, TASK_STATE_KEY
 from tests.fakes.small_cloud import IMAGE
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 from tests.unit.cli.forked import ended, hurry, started
 from tests.unit.openstack.cloud import PROJECT, Answer
 

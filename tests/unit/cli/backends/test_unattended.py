@@ -15,7 +15,7 @@ import time_machine
 
 from cinderbank.bank.catalog import listing
 from tests.fakes.s3_server import error, on
-from tests.stage.cloud import until
+from tests.fixtures.cloud import until
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import ended, hurry, started
 from tests.unit.openstack.cloud import Answer

@@ -28,7 +28,7 @@ from cinderbank.mappings import deep_merge
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fakes.s3_server import error
-from tests.stage.backed_up import back_up_image
+from tests.fixtures.backed_up import back_up_image
 from tests.ui import samples
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import closed, ended, full, hurry, started, without_reader

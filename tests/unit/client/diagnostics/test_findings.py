@@ -16,7 +16,7 @@ from cinderbank.client.diagnostics.findings import Finding
 from cinderbank.client.diagnostics.support_bundle import without_secrets
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import FreeQuota, VolumeFacts
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 DB = VolumeFacts(id="1", name="db", status="in-use", size_gib=100)
 

@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.client.pvc.retained_volumes import retained_volumes
 from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY
-from tests.stage.namespace import Object
+from tests.fixtures.namespace import Object
 from tests.ui.samples import ago, bank, sample, team_bank
 
 PATCH = """kubectl patch pv old -p '{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}'"""

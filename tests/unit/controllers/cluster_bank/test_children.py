@@ -16,9 +16,9 @@ from cinderbank.controllers.cluster_bank.children import (
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import object_path
+from tests.environment.paths import CLONE
 from tests.fakes.kube import FakeKube
 from tests.gitops.flux import holds
-from tests.rig.paths import CLONE
 from tests.tables import for_each_row
 from tests.unit.controllers.cluster_bank.objects import DELETING, NAME, bank, parent, policy
 

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from tests.stage.releases import RELEASES, stored
+from tests.fixtures.releases import RELEASES, stored
 from tests.unit.controllers.policy.test_reconciler import API, House
 from tests.unit.policy.children import volume
 

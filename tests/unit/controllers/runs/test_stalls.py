@@ -14,7 +14,7 @@ from cinderbank.jobs.job import TRANSFER
 from cinderbank.kube import jobs
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
-from tests.stage.namespace import condition
+from tests.fixtures.namespace import condition
 from tests.unit.controllers.context.test_orphans import BACKUP, PATH, House
 from tests.unit.jobs.test_processes import ACCESS
 from tests.unit.kube.test_jobs import JOB, KEY, PODS, REQUEST, Cluster

@@ -14,7 +14,7 @@ from cinderbank.kube.status_writer import StatusWriter
 from cinderbank.metrics import Metrics
 from tests.fakes.backups import BACKUP
 from tests.fakes.context import FakeContext
-from tests.stage.releases import stored
+from tests.fixtures.releases import stored
 
 PATH = object_path("VolumeBackup", "shop", "db-nightly")
 STATES = [each["object"] for each in stored("40f5e9e", "runs") if each["scenario"] == "backup"]

@@ -1,0 +1,44 @@
+"""Writes .rig/env, which gives a shell the addresses and credentials of the rig."""
+
+import os
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tests.environment.rig import Rig
+
+HEAD = """\
+# The test rig of this clone. For a shell:  set -a; . {path}; set +a
+# Everything listens on 127.0.0.1 only and holds nothing of value; the secrets below are the rig's.
+"""
+
+TAIL = """
+# To look further:
+#   $OPENSTACK --os-cloud a volume list         project alpha at site a (b: project beta at site b)
+#   $OPENSTACK --os-cloud a-admin volume service list
+#   $KUBECTL --kubeconfig $KUBECONFIG_A get crds
+#   python3 -m tests.environment status                 what runs, with ports and logs
+#   python3 -m tests.environment kill site-a.cinder-volume ; python3 -m tests.environment start site-a.cinder-volume
+#   python3 -m tests.environment down                   ends all of it and removes {state}
+"""
+
+
+def write(rig: Rig) -> Path:
+    """Composes the file from what every part says of itself; readable by its owner only."""
+    path = rig.state / "env"
+    lines = [HEAD.format(path=path)]
+    for part in rig.parts:
+        variables = part.environment(rig)
+        if variables:
+            lines.append(f"\n# {part.name}\n")
+        for name, (value, remark) in variables.items():
+            if remark:
+                lines.append(f"# {remark}\n")
+            lines.append(f"{name}={shlex.quote(value)}\n")
+    lines.append(TAIL.format(state=rig.state))
+    aside = path.with_name("env.new")
+    aside.touch(mode=0o600)
+    aside.write_text("".join(lines))
+    os.replace(aside, path)
+    return path

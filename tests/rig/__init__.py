@@ -1,6 +1,0 @@
-"""The rig: two real OpenStack sites, two real Kubernetes clusters and S3 servers on this machine, for tests.
-
-`python3 -m tests.rig up` makes it, `python3 -m tests.rig down` removes it. Tests use
-`tests.rig.rig.Rig.open()`. Only the standard library is needed: the rig must come up on a machine
-that has nothing yet.
-"""
