@@ -62,7 +62,7 @@ def run(bench: Bench, _stage: object) -> None:
     rest_seconds = 60.0 if bench.options.quick else 620.0
     for many in (1000,) if bench.options.quick else (1000, 10_000):
         with ExitStack() as opened:
-            world = World(opened, many)
+            world = BenchNamespace(opened, many)
             case = f"{many} VolumeBackups"
             bench.calibrate()
             for action, act in (
@@ -77,7 +77,7 @@ def run(bench: Bench, _stage: object) -> None:
 
 def _two_teams(bench: Bench, broken: int) -> None:
     with ExitStack() as opened:
-        world = World(opened, broken)
+        world = BenchNamespace(opened, broken)
 
         def measure(action: str, act: Callable[[], object], turns: int = 1) -> None:
             for turn in range(turns):
@@ -101,7 +101,7 @@ def watch(operator: OperatorProcess) -> Watch:
     return Watch(lambda _: True, lambda: [] if operator.process is None else [str(operator.process.pid)])
 
 
-class World:
+class BenchNamespace:
     """A namespace with its Secrets and its BackupBank, and an operator."""
 
     def __init__(self, opened: ExitStack, many: int) -> None:

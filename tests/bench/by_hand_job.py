@@ -14,14 +14,14 @@ from tests.bench.cinder_backup_job import delete_volumes, poll
 from tests.bench.cost import Watch
 from tests.bench.names import BY_HAND
 from tests.fixtures.cloud import Content
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 
 class ByHandJob:
     """Restores one content again and again; `end` removes what it made."""
 
     def __init__(
-        self, site: Site, tool: str = BY_HAND, around: Callable[[], AbstractContextManager[object]] = nullcontext
+        self, site: RealSite, tool: str = BY_HAND, around: Callable[[], AbstractContextManager[object]] = nullcontext
     ) -> None:
         """`around`: what holds from `begin` to `end`."""
         self.tool = tool

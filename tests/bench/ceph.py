@@ -32,7 +32,7 @@ from tests.fixtures import devices
 from tests.fixtures.ceph import cluster_entry, write_client_files
 from tests.fixtures.cloud import GIB, MIB, Content, until
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 Pieces = Iterable[tuple[int, bytes]]
 
@@ -50,7 +50,7 @@ class CaseFailed(Exception):
     """A measurement has failed, and has been recorded as such."""
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     site = stage.site(SITE)
     if stage.rig.backend(SITE) != "rbd":
         raise ValueError(f"the part ceph needs Ceph, but site {SITE} of this rig has another back end")
@@ -88,7 +88,9 @@ def replace_cases(bench: Bench, cases: Mapping[str, Callable[[], None]]) -> None
 
 
 @contextmanager
-def ceph_operator(site: Site, install: Callable[[Site], dict[str, str]] = devices.install) -> Iterator[OperatorProcess]:
+def ceph_operator(
+    site: RealSite, install: Callable[[RealSite], dict[str, str]] = devices.install
+) -> Iterator[OperatorProcess]:
     """It has both Ceph keys. Its rate limit is the default, which OperatorProcess would raise."""
     namespace = new_namespace()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
@@ -113,7 +115,7 @@ def one_percent(held: Content, turn: int) -> Pieces:
 @dataclass(frozen=True)
 class Cases:
     bench: Bench
-    site: Site
+    site: RealSite
     own: CinderbankJob
     peer: CinderBackupJob
 
@@ -228,7 +230,7 @@ class Cases:
 
 
 @contextmanager
-def _room_for(site: Site, size_gib: int) -> Iterator[None]:
+def _room_for(site: RealSite, size_gib: int) -> Iterator[None]:
     """Lets the project create empty volumes far larger than the OSD. Cinder takes the quota of a pool for its capacity."""
     rig_site = site.stage.rig.site(site.letter)
     set_pool_quota = partial(ceph.ceph, site.stage.rig, "osd", "pool", "set-quota", ceph.pool(site.letter), "max_bytes")

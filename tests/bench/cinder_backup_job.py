@@ -11,7 +11,7 @@ from tests.bench.cost import Watch
 from tests.environment.openstack.cinder_backup import BUCKET, service_name
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import Cloud, until
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 LIMIT_SECONDS = 1800
 POLL_SECONDS = 0.25
@@ -26,7 +26,7 @@ class PeerFailed(Exception):
 class CinderBackupJob:
     """Backups and restores of one volume by the service with that compression."""
 
-    def __init__(self, site: Site, compression: str) -> None:
+    def __init__(self, site: RealSite, compression: str) -> None:
         self.tool = f"cinder-backup {compression}"
         self._zone = compression
         self._site = site

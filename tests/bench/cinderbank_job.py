@@ -17,7 +17,7 @@ from tests.environment import node
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.namespace import TERMINAL, Object, condition, phase_of
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, backup, restore
+from tests.fixtures.site import RealSite, backup, restore
 
 LIMIT_SECONDS = 1800
 
@@ -31,7 +31,7 @@ class CinderbankJob:
 
     def __init__(
         self,
-        site: Site,
+        site: RealSite,
         operator: OperatorProcess,
         tool: str,
         transport: str,

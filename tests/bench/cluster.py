@@ -26,7 +26,7 @@ from tests.bench.cluster_site import (
     STALL_SECONDS,
     STORAGE_CLASS,
     Case,
-    Site,
+    MeasuredCluster,
     namespace_counts,
     run_selected,
 )
@@ -55,7 +55,7 @@ def _compare_versions(bench: Bench) -> None:
     for number in range(1 if bench.options.quick else COMPARED_ROUNDS):
         for version in versions:
             with ExitStack() as opened:
-                Installation(bench, opened, version, case).measure_first_run(number)
+                ClusterWithPvcs(bench, opened, version, case).measure_first_run(number)
 
 
 def _compare_pvc_counts(bench: Bench) -> None:
@@ -65,7 +65,7 @@ def _compare_pvc_counts(bench: Bench) -> None:
         bench.drop(case.name)
     for case in cases:
         with ExitStack() as opened:
-            Installation(bench, opened, CURRENT, case).measure_first_run()
+            ClusterWithPvcs(bench, opened, CURRENT, case).measure_first_run()
 
 
 def _compare_namespace_counts(bench: Bench) -> None:
@@ -76,7 +76,7 @@ def _compare_namespace_counts(bench: Bench) -> None:
     installations = []
     with ExitStack() as opened:
         for case in cases:
-            installation = Installation(bench, opened, CURRENT, case)
+            installation = ClusterWithPvcs(bench, opened, CURRENT, case)
             installation.measure_first_run()
             installations.append(installation)
         with ExitStack() as idle:
@@ -97,7 +97,7 @@ def _has_collected_garbage(bank: Object) -> bool:
     return "lastRunTime" in maintenance
 
 
-class Installation(Site):
+class ClusterWithPvcs(MeasuredCluster):
     """A site with bound PVCs, whose operator has started."""
 
     def __init__(self, bench: Bench, opened: ExitStack, version: Version, case: Case) -> None:

@@ -123,7 +123,7 @@ class Reading:
     requests: Counter[str]
 
 
-class Site:
+class MeasuredCluster:
     """A cluster without PVCs, its cloud, an empty bucket, and an operator that has yet to be started."""
 
     def __init__(

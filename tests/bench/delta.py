@@ -26,14 +26,14 @@ from tests.bench.wire import Wire, wire
 from tests.fixtures import devices
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.namespace import Object
-from tests.fixtures.site import Site, Stage, restore
+from tests.fixtures.site import RealServices, RealSite, restore
 
 CONTENT, QUICK_CONTENT = content(8, 100), content(1, 100)
 TRANSPORTS = {names.OWN_CEPH: "Auto", names.OWN: "Device"}
 CYCLE_DATA_MIB, CYCLE_CHANGED_MIB = 332, 18
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     site = stage.site(SITE)
     if stage.rig.backend(SITE) != "rbd":
         raise ValueError(f"the part delta needs Ceph, but site {SITE} of this rig has another back end")
@@ -93,7 +93,7 @@ class DeltaJob(StandbyJob):
             delete_volumes(self._site.cloud, [self._restored.pop()])
 
 
-def _cycle(bench: Bench, site: Site, own: DeltaJob, proxy: Wire) -> None:
+def _cycle(bench: Bench, site: RealSite, own: DeltaJob, proxy: Wire) -> None:
     """A failover and a failback, each followed by changes and a standby for the way back. One project is both sites."""
     with temporary_volume(bench, site, Content(1, 0)) as first_id:
         _write(site, first_id, _random_pieces(0, CYCLE_DATA_MIB))
@@ -122,7 +122,7 @@ def _random_pieces(first_mib: int, count: int) -> Pieces:
     return [((first_mib + number) * MIB, os.urandom(MIB)) for number in range(count)]
 
 
-def _write(site: Site, volume_id: str, pieces: Pieces) -> int:
+def _write(site: RealSite, volume_id: str, pieces: Pieces) -> int:
     """Returns the stored size of the chunks that it changes, without headers: random data is stored uncompressed."""
     pieces = list(pieces)
     site.stage.rig.site(site.letter).write_volume(volume_id, pieces)
@@ -149,7 +149,7 @@ def _require_clone(status: Object, source_id: str) -> None:
 
 
 @contextmanager
-def _unavailable(site: Site, volume_id: str) -> Iterator[None]:
+def _unavailable(site: RealSite, volume_id: str) -> Iterator[None]:
     """Keeps a standby from cloning the volume that it follows, which would be at the other site."""
     cinder = site.cloud.connection.block_storage
     offer = cinder.post("/os-volume-transfer", json={"transfer": {"volume_id": volume_id}}).json()["transfer"]
@@ -160,7 +160,7 @@ def _unavailable(site: Site, volume_id: str) -> Iterator[None]:
 
 
 @contextmanager
-def _clone(bench: Bench, site: Site, volume_id: str, size_gib: int) -> Iterator[RbdImage]:
+def _clone(bench: Bench, site: RealSite, volume_id: str, size_gib: int) -> Iterator[RbdImage]:
     clone = site.cloud.connection.block_storage.create_volume(name="bench", size=size_gib, source_volume_id=volume_id)
     try:
         until(lambda: site.cloud.volume(clone.id).status == "available", 240, f"the clone of volume {volume_id}")

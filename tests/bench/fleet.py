@@ -13,7 +13,7 @@ from tests.bench.ground import SITE, running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.peers import content, temporary_volume
 from tests.fixtures import devices
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 Job = CinderbankJob | CinderBackupJob
 
@@ -22,7 +22,7 @@ QUICK_USED_PERCENTS = (5, 5, 5)
 SIZE_GIB = 1
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     """Once each, whatever `rounds` says: each time has twelve volumes in it."""
     site = stage.site(SITE)
     if stage.rig.backend(SITE) != "rbd":
@@ -33,7 +33,7 @@ def run(bench: Bench, stage: Stage) -> None:
         compare(bench, site, jobs, rounds=1)
 
 
-def set_quota(site: Site, **limits: int) -> None:
+def set_quota(site: RealSite, **limits: int) -> None:
     cinder = site.stage.cloud(f"{site.letter}-admin").connection.block_storage
     path = f"/os-quota-sets/{site.cloud.connection.current_project_id}"
     answer = cinder.put(path, json={"quota_set": limits})
@@ -46,14 +46,14 @@ def in_turn(jobs: list[Job], turn: int) -> list[Job]:
     return jobs[turn % len(jobs) :] + jobs[: turn % len(jobs)]
 
 
-def warm_up(bench: Bench, site: Site, jobs: list[Job]) -> None:
+def warm_up(bench: Bench, site: RealSite, jobs: list[Job]) -> None:
     bench.say("backups and a restore that are not measured")
     with temporary_volume(bench, site, content(1, 5)) as volume_id:
         for job in jobs:
             job.warm_up(volume_id)
 
 
-def compare(bench: Bench, site: Site, jobs: list[Job], rounds: int) -> None:
+def compare(bench: Bench, site: RealSite, jobs: list[Job], rounds: int) -> None:
     """All rounds use the same volumes. The restores of the first round are compared with them."""
     set_quota(site, backups=2 * len(USED_PERCENTS))  # Cinder's default is ten
     percents = QUICK_USED_PERCENTS if bench.options.quick else USED_PERCENTS
@@ -71,7 +71,7 @@ def compare(bench: Bench, site: Site, jobs: list[Job], rounds: int) -> None:
                 bench.save()
 
 
-def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_ids: list[str], hashes: list[str]) -> None:
+def _turn(bench: Bench, site: RealSite, job: Job, about: Measurement, volume_ids: list[str], hashes: list[str]) -> None:
     def require_same() -> None:
         if [*map(site.volume_sha256, job.restored_volumes)] != hashes:
             raise OtherBytes(job.tool)

@@ -11,7 +11,7 @@ from tests.environment.paths import CLONE
 from tests.environment.rig import Rig, RigIsDown
 from tests.fixtures import devices
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 SITE = "a"
 GROUPS = {
@@ -47,7 +47,7 @@ IDLE = ("site-b.", "cluster-b.")
 
 
 @contextmanager
-def ground(options: Options) -> Iterator[Stage | None]:
+def ground(options: Options) -> Iterator[RealServices | None]:
     """The stage with all that the parts need; None when they need none."""
     groups = sorted({group for part in options.parts for group in GROUPS[part]})
     if not groups:
@@ -58,7 +58,7 @@ def ground(options: Options) -> Iterator[Stage | None]:
 
 
 @contextmanager
-def stage_with(groups: list[str]) -> Iterator[Stage]:
+def stage_with(groups: list[str]) -> Iterator[RealServices]:
     """A rig that was up before stays up, with what was added to it; one of our own is ended, also after Ctrl-C."""
     was_up = _is_up()
     try:
@@ -67,14 +67,14 @@ def stage_with(groups: list[str]) -> Iterator[Stage]:
         rig = Rig.open()
         if not was_up and "peers" not in groups:
             _stop_idle(rig)
-        yield Stage(rig)
+        yield RealServices(rig)
     finally:
         if not was_up:
             _rig("down", alone=True)
 
 
 @contextmanager
-def running_operator(site: Site, on_node: bool = False) -> Iterator[OperatorProcess]:
+def running_operator(site: RealSite, on_node: bool = False) -> Iterator[OperatorProcess]:
     """It serves one new namespace. `on_node`: its transfers are Jobs, and may use devices."""
     settings = {"CINDERBANK_NAMESPACES": new_namespace()}
     if on_node:
@@ -90,7 +90,7 @@ def new_namespace() -> str:
 
 
 @contextmanager
-def operator_with(site: Site, settings: Mapping[str, str]) -> Iterator[OperatorProcess]:
+def operator_with(site: RealSite, settings: Mapping[str, str]) -> Iterator[OperatorProcess]:
     operator = site.operator(settings)
     try:
         operator.start()

@@ -17,10 +17,10 @@ from tests.bench.measurement import Measurement
 from tests.bench.peers import temporary_volume
 from tests.bench.rbd import RbdImage
 from tests.fixtures import devices
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     """Measures everything once, whatever `rounds` says."""
     site = stage.site(SITE)
     with devices.nodes(stage), ceph_operator(site, devices.enable) as operator:
@@ -34,7 +34,7 @@ def run(bench: Bench, stage: Stage) -> None:
         fleet.compare(bench, site, [ceph, peer, device], rounds=1)
 
 
-def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def _compare(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
     """Each tool backs up the same volume and restores it. The large volume also gets an incremental backup."""
     content = QUICK_CONTENT if bench.options.quick else CONTENTS[case]
     row = Measurement("", "", case, size_gib=content.size_gib, used_gib=content.used_mib / 1024)
@@ -69,6 +69,6 @@ def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
             bench.save()
 
 
-def _require_digest(site: Site, job: Job, digest: str) -> None:
+def _require_digest(site: RealSite, job: Job, digest: str) -> None:
     if RbdImage(site, job.restored_volume).digest() != digest:
         raise OtherBytes(job.tool)

@@ -22,7 +22,7 @@ from tests.bench.names import AS_JOBS, AS_PROCESSES, OWN
 from tests.fakes import s3_server
 from tests.fakes.small_cloud import SmallCloud
 from tests.fixtures.namespace import GROUP, Object, secret
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 from tests.fixtures.stand_in_node import node_for_jobs
 from tests.unit.openstack.cloud import Answer, Request, Reset, Silence
 from tests.unit.policy.children import volume_id
@@ -53,7 +53,7 @@ class SlowCloud(SmallCloud):
             self.most_downloads = max(self.most_downloads, self._downloads)
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     """Once each, whatever `rounds` says."""
     many = 4 if bench.options.quick else 12
     site = stage.site(SITE)
@@ -63,7 +63,7 @@ def run(bench: Bench, stage: Stage) -> None:
     _measure(bench, site, AS_PROCESSES, "processes", many, slots=2)
 
 
-def _measure(bench: Bench, site: Site, action: str, runner: str, many: int, slots: int) -> None:
+def _measure(bench: Bench, site: RealSite, action: str, runner: str, many: int, slots: int) -> None:
     with ExitStack() as opened:
         cloud = opened.enter_context(SlowCloud(many))
         store = opened.enter_context(s3_server.serving())

@@ -24,7 +24,7 @@ from tests.environment.openstack.images_on_ceph import empty_trash, images_on_ce
 from tests.environment.openstack.volumes import nfs_file
 from tests.fixtures import devices
 from tests.fixtures.cloud import GIB, MIB, Content
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 Job = CinderbankJob | CinderBackupJob | ByHandJob
 
@@ -37,7 +37,7 @@ def content(size_gib: int, used_percent: int, seed: int = SEED) -> Content:
     return Content(size_gib, size_gib * 1024 * used_percent // 100, seed)
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     if [site.backend for site in stage.rig.sites] != ["rbd", "nfs"]:
         raise ValueError("the report says Ceph for site a and NFS for site b, but this rig has other back ends")
     with devices.nodes(stage):
@@ -57,7 +57,7 @@ def run(bench: Bench, stage: Stage) -> None:
         _limits_of_glance(bench, stage.site("a"))
 
 
-def _limits_of_glance(bench: Bench, site: Site) -> None:
+def _limits_of_glance(bench: Bench, site: RealSite) -> None:
     """Glance with its images in the Ceph of the volumes, and Glance without cinderbank."""
     with running_operator(site, on_node=True) as operator:
         on_ceph = partial(_on_ceph, bench, site)
@@ -66,7 +66,7 @@ def _limits_of_glance(bench: Bench, site: Site) -> None:
             compare(bench, site, case, [ByHandJob(site), own, ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)])
 
 
-def compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def compare(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
     """All rounds with one volume."""
     if bench.options.quick and case not in QUICK:
         return
@@ -84,7 +84,7 @@ def compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
 
 
 @contextmanager
-def temporary_volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
+def temporary_volume(bench: Bench, site: RealSite, held: Content) -> Iterator[str]:
     volume_id = site.make_volume("bench", held)
     try:
         yield volume_id
@@ -93,7 +93,7 @@ def temporary_volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
 
 
 @contextmanager
-def _on_ceph(bench: Bench, site: Site) -> Iterator[None]:
+def _on_ceph(bench: Bench, site: RealSite) -> Iterator[None]:
     """Inside, Glance keeps images on the Ceph of the volumes. At both ends it is restarted and warmed up."""
     rig_site = site.stage.rig.site(site.letter)
     with images_on_ceph(rig_site, clone_format=2):
@@ -105,7 +105,7 @@ def _on_ceph(bench: Bench, site: Site) -> Iterator[None]:
     _warm_up(site)
 
 
-def _warm_up(site: Site) -> None:
+def _warm_up(site: RealSite) -> None:
     """The first upload after a start of Glance is not to be one that is measured."""
     with tempfile.NamedTemporaryFile(dir="/var/tmp") as file:
         file.write(bytes(MIB))
@@ -114,7 +114,9 @@ def _warm_up(site: Site) -> None:
     site.cloud.connection.image.delete_image(image)
 
 
-def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str, held: Content, sha256: str) -> None:
+def _turn(
+    bench: Bench, site: RealSite, job: Job, about: Measurement, volume_id: str, held: Content, sha256: str
+) -> None:
     """One tool with one volume: full backup, another one, restore. A failure ends the turn alone."""
     try:
         if isinstance(job, ByHandJob):
@@ -135,7 +137,7 @@ def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str
         bench.tidy(job.end)
 
 
-def _check(bench: Bench, site: Site, job: Job, about: Measurement, sha256: str) -> None:
+def _check(bench: Bench, site: RealSite, job: Job, about: Measurement, sha256: str) -> None:
     """Whether the restored volume has that SHA-256, and is the clone that the report calls it.
 
     ValueError when not, which ends the part; nothing is looked at without a SHA-256.

@@ -32,8 +32,8 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, Stage
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
+from tests.fixtures.site import RealServices, RealSite
+from tests.unit.openstack.cloud import PROJECT, Answer, ScriptedCloud
 from tests.unit.policy.children import volume_id
 
 VOLUMES_EACH = 4
@@ -48,14 +48,14 @@ WRITES = re.compile(
 )
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     """Once each, whatever `rounds` says: a rest takes ten minutes."""
     policies, rest_seconds = (50, 60.0) if bench.options.quick else (500, 620.0)
     _in_memory(bench, policies)
     case = named(policies, policies * VOLUMES_EACH)
     site = stage.site(SITE)
     site.install()
-    with Cloud() as cloud, _admin(site) as api, serving(bank_with(policies * VOLUMES_EACH)) as store:
+    with ScriptedCloud() as cloud, _admin(site) as api, serving(bank_with(policies * VOLUMES_EACH)) as store:
         volumes = [volume_body(number) for number in range(policies * VOLUMES_EACH)]
         cloud.cinder("GET", "/volumes/detail", Answer(body={"volumes": volumes}))
         home = site.namespace(f"bench-{os.urandom(3).hex()}")
@@ -258,7 +258,7 @@ def writes_of(metrics: str) -> Counter[str]:
 
 
 @contextmanager
-def _admin(site: Site) -> Iterator[KubeApi]:
+def _admin(site: RealSite) -> Iterator[KubeApi]:
     before = os.environ.get("KUBECONFIG")
     os.environ["KUBECONFIG"] = str(site.cluster.kubeconfig)
     try:

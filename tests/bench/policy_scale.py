@@ -12,7 +12,7 @@ from typing import Any
 
 from cinderbank.kube.objects import key_of
 from tests.fakes.kube import Object
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, House
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 DAY_SECONDS = 86_400.0
@@ -34,7 +34,7 @@ class Cost:
         return {verb: count for verb, count in self.calls.items() if verb in WRITES}
 
 
-class Scale(House):
+class Scale(PolicyOperator):
     def __init__(self, policies: int, volumes_each: int) -> None:
         super().__init__()
         self._told: set[tuple[str, str]] = set()

@@ -16,7 +16,7 @@ from tests.bench.shell import measured
 from tests.environment.commands import run
 from tests.environment.openstack import ceph
 from tests.fixtures.cloud import MIB
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 _SNAPSHOT = "bench"
 
@@ -24,7 +24,7 @@ _SNAPSHOT = "bench"
 class RbdImage:
     """The image of a Cinder volume."""
 
-    def __init__(self, site: Site, volume_id: str) -> None:
+    def __init__(self, site: RealSite, volume_id: str) -> None:
         self._folder = ceph.folder(site.stage.rig)
         self._rbd = ("rbd", "--conf", str(ceph.settings(site.stage.rig)))
         self._name = f"{ceph.pool(site.letter)}/volume-{volume_id}"
@@ -51,7 +51,7 @@ class RbdImage:
         measured(bench, replace(about, tool=names.RBD_BENCH), words, {}, self._folder)
 
     def digest(self) -> str:
-        """Equal only for equal bytes. Unlike `Site.volume_sha256`, it needs no disk space and does not hash zeros."""
+        """Equal only for equal bytes. Unlike `RealSite.volume_sha256`, it needs no disk space and does not hash zeros."""
         digest, zeros = blake3(), bytes(MIB)
         command = [*self._rbd, "export", "--no-progress", self._name, "-"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, pipesize=MIB) as export:

@@ -20,8 +20,8 @@ from tests.bench.cluster_site import (
     SITE,
     STALL_SECONDS,
     Case,
+    MeasuredCluster,
     Pvc,
-    Site,
     StepProgress,
     namespace_counts,
     run_selected,
@@ -54,7 +54,7 @@ def _measure(bench: Bench, case: Case, versions: Sequence[Version]) -> None:
     bench.drop(case.name)
     for version in versions:
         with ExitStack() as opened:
-            site = RecoverySite(bench, opened, version, case)
+            site = MeasuredRecoveryCluster(bench, opened, version, case)
             site.prepare()
             with site.measure(names.RECOVERY) as stages:
                 stages.update(site.recover())
@@ -79,7 +79,7 @@ def verify_volumes(pvcs: Sequence[Pvc], pvs: Sequence[Object], images: Mapping[s
         raise ValueError(f"the {len(reserved)} PVs do not match the {len(pvcs)} PVCs")
 
 
-class RecoverySite(Site):
+class MeasuredRecoveryCluster(MeasuredCluster):
     def prepare(self) -> None:
         """Fill the bucket as the lost site has left it, and follow steps 1 and 2 of the runbook."""
         recovery_bank.fill(self.s3.store, self.pvcs)

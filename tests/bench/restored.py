@@ -20,7 +20,7 @@ from tests.bench.standby import StandbyJob
 from tests.fixtures import devices
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.namespace import condition
-from tests.fixtures.site import Site, Stage, backup, restore
+from tests.fixtures.site import RealServices, RealSite, backup, restore
 
 DATA_MIB = 128
 CHANGED_MIB = 8
@@ -55,10 +55,10 @@ class TwoSitesJob(StandbyJob):
         self._restored.append(self._volume_id)
 
 
-class Life:
+class VolumeTimeline:
     """The changes, backups and restores of the volume. Each restore is compared with what was backed up."""
 
-    def __init__(self, bench: Bench, site: Site, job: TwoSitesJob, seed: int) -> None:
+    def __init__(self, bench: Bench, site: RealSite, job: TwoSitesJob, seed: int) -> None:
         self._bench = bench
         self._site = site
         self._job = job
@@ -103,7 +103,7 @@ class Life:
         self._bench.note(Measurement(names.FULL, self._job.tool, case, used_gib=DATA_MIB / 1024, counts=counts))
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     site = stage.site(SITE)
     if stage.rig.backend(SITE) != "rbd":
         raise ValueError(f"the part restored needs Ceph, but site {SITE} of this rig has another back end")
@@ -117,12 +117,12 @@ def run(bench: Bench, stage: Stage) -> None:
         job.begin(volume_id)
         try:
             job.add_other_site()
-            _live(bench, Life(bench, site, job, seed))
+            _live(bench, VolumeTimeline(bench, site, job, seed))
         finally:
             bench.tidy(job.end)
 
 
-def _live(bench: Bench, life: Life) -> None:
+def _live(bench: Bench, life: VolumeTimeline) -> None:
     life.write(DATA_MIB)
     good = life.back_up(HOME)
     # The damage is backed up too, so the newest backup is not the one that the rollback restores.

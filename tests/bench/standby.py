@@ -27,7 +27,7 @@ from tests.fixtures import devices
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import GIB, Content
 from tests.fixtures.namespace import GROUP, Object, condition
-from tests.fixtures.site import CREDENTIALS, Site, Stage, restore
+from tests.fixtures.site import CREDENTIALS, RealServices, RealSite, restore
 
 CONTENTS = {names.SMALL: content(1, 100), names.LARGE: content(8, 100)}
 QUICK_CONTENT = content(1, 5)
@@ -36,7 +36,7 @@ LIMIT_SECONDS = 900
 BANK = "recovery"
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealServices) -> None:
     site = stage.site(SITE)
     if stage.rig.backend(SITE) != "rbd":
         raise ValueError(f"the part standby needs Ceph, but site {SITE} of this rig has another back end")
@@ -101,7 +101,7 @@ class StandbyJob(CinderbankJob):
         return {each.object_name: each.size or 0 for each in found}
 
 
-def _failovers(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def _failovers(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
     held = QUICK_CONTENT if bench.options.quick else CONTENTS[case]
     about = Measurement(names.RESTORE, "", case, size_gib=held.size_gib, used_gib=held.used_mib / 1024)
     bench.say(f"making volume {case}")
@@ -121,7 +121,7 @@ def _failovers(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
             bench.save()
 
 
-def _updates(bench: Bench, site: Site, own: StandbyJob) -> None:
+def _updates(bench: Bench, site: RealSite, own: StandbyJob) -> None:
     """Once, whatever `rounds` says. Every byte from the end of the fill to the end of the last update is counted."""
     count = QUICK_NIGHTS if bench.options.quick else NIGHTS
     apt.ensure(site.stage.rig, ("postgresql", "e2fsprogs"))
@@ -163,7 +163,7 @@ def backed_up(bench: Bench, job: Job, volume_id: str) -> Iterator[None]:
 
 
 def measure_restore(
-    bench: Bench, site: Site, job: Job, about: Measurement, digest: str, act: Callable[[], Done] | None = None
+    bench: Bench, site: RealSite, job: Job, about: Measurement, digest: str, act: Callable[[], Done] | None = None
 ) -> None:
     """Times `act`, or else a failover or the peer's restore. Then compares the volume with the digest, if there is one."""
 

@@ -27,7 +27,7 @@ from tests.bench.shell import LIMIT_SECONDS
 from tests.environment.paths import CLONE
 from tests.fixtures import devices
 from tests.fixtures.cloud import until
-from tests.fixtures.site import OPERATOR_NAMESPACE, Site
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 
 
 def job_memory_bytes(case: str) -> dict[str, int]:
@@ -52,7 +52,7 @@ def copy_in_pods(bench: Bench, tool: Own) -> None:
                 _set_memory(site, names.CHART_MEMORY)
 
 
-def _set_memory(site: Site, case: str) -> None:
+def _set_memory(site: RealSite, case: str) -> None:
     resources = {kind: {"memory": f"{size >> 20}Mi"} for kind, size in job_memory_bytes(case).items()}
     change = {"template": {"spec": {"containers": [{"name": "job", "resources": resources}]}}}
     site.namespace(OPERATOR_NAMESPACE).run("patch", "podtemplate", TEMPLATE, "--patch", json.dumps(change))

@@ -29,7 +29,7 @@ OPERATOR_RESTART_SECONDS = 2.0
 
 
 @dataclass
-class Site:
+class CrashSite:
     stored: FakeObject = field(init=False)
     faults: Faults = field(default_factory=Faults)
     clock: FakeClock = field(default_factory=FakeClock)
@@ -62,7 +62,7 @@ class Site:
         )
 
 
-class BackupSimulation(Site):
+class BackupSimulation(CrashSite):
     def __init__(self, **request: Any) -> None:
         super().__init__()
         self.cloud.add_volume("source", status="in-use")
@@ -93,7 +93,7 @@ OLD = VolumeFacts(
 )
 
 
-class RestoreSimulation(Site):
+class RestoreSimulation(CrashSite):
     def __init__(self, source: VolumeFacts = OLD, **request: Any) -> None:
         super().__init__()
         self.bank.sessions[BACKUP_ID] = Session(

@@ -8,7 +8,7 @@ from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Conflict, OutcomeUnknown, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.runs.state import Phase
-from tests.crash.simulation import BackupSimulation, Simulation, Site, again_after, crash_points, run
+from tests.crash.simulation import BackupSimulation, CrashSite, Simulation, again_after, crash_points, run
 from tests.fakes.cloud import Snapshot
 from tests.fakes.faults import Crash
 from tests.sweeps import sample_and_all, sampled
@@ -26,7 +26,7 @@ EFFECTS = effects_of_a_clean_run()
 POINTS = [(n, when) for n in range(EFFECTS) for when in ("before", "after")]
 
 
-def assert_no_leftovers(world: Site) -> None:
+def assert_no_leftovers(world: CrashSite) -> None:
     world.clock.advance(3600)
     world.cloud.settle()
     assert list(world.cloud.volumes) == ["source"]

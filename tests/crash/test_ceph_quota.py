@@ -10,7 +10,7 @@ from cinderbank.facts import GIB, FreeQuota
 from cinderbank.policy.stuck_cleanup import quota_held_by, volumes_lacking_quota
 from tests.builders import volume
 from tests.crash.test_ceph import UNUSABLE
-from tests.crash.test_quota import Project
+from tests.crash.test_quota import ProjectWithQuota
 from tests.crash.test_sets import hook
 from tests.fakes.ceph import KEYS, configured_cluster
 from tests.fakes.transfers import FakeTransfers
@@ -20,7 +20,7 @@ URL = "https://cloud.example"
 
 @pytest.fixture
 def project(tmp_path):
-    made = Project()
+    made = ProjectWithQuota()
     clients = made.clients
     clients.auth_url = clients.cinder.url = URL
     clients.authorities = None

@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from cinderbank.errors import AuthRefused, Forbidden, OutcomeUnknown, OverQuota, Unavailable
-from tests.crash.test_sets import Shop, hook
+from tests.crash.test_sets import OperatorWithHooks, hook
 from tests.fakes.pods import add_pod
 from tests.fixtures.namespace import condition
 from tests.sweeps import sampled
@@ -42,27 +42,27 @@ def work_for(shop, seconds):
     ],
 )
 def test_nothing_is_frozen_if_a_pod_of_a_later_hook_cannot_take_part(part, change, reason):
-    shop = Shop(2, hook("db"), hook("fs"))
+    shop = OperatorWithHooks(2, hook("db"), hook("fs"))
     add_pod(shop.kube, "fs-1", "fs")[part].update(change)
     assert (shop.work().check().reasons("Ready"), shop.pods.freezes) == ([reason] * 2, {})
 
 
 @pytest.mark.parametrize("phase", ["Running", "Unknown"])
 def test_nothing_is_frozen_if_a_replica_does_not_answer(phase):
-    shop = Shop(1, hook())
+    shop = OperatorWithHooks(1, hook())
     add_pod(shop.kube, "db-1", "db")["status"]["phase"] = phase
     shop.pods.unreachable.add("db-1")
     assert (shop.work().reasons("Ready"), shop.pods.freezes) == (["HookUnreachable"], {})
 
 
 def test_nothing_is_frozen_without_the_right_to_exec():
-    shop = Shop(1, hook("db"), hook("fs"))
+    shop = OperatorWithHooks(1, hook("db"), hook("fs"))
     shop.faults.fail_next("check", Forbidden("no"))
     assert (shop.work().reasons("Ready"), shop.pods.freezes) == (["HookNotAllowed"], {})
 
 
 def test_each_member_names_the_crashing_replica_and_continues_when_it_runs():
-    shop = Shop(2, hook())
+    shop = OperatorWithHooks(2, hook())
     status = add_pod(shop.kube, "db-1", "db")["status"]
     status["containerStatuses"] = CRASHING
     work_for(shop, 30)
@@ -75,7 +75,7 @@ def test_each_member_names_the_crashing_replica_and_continues_when_it_runs():
 
 
 def test_continue_leaves_a_crashing_replica_out_and_says_so():
-    shop = Shop(1, hook(onError="Continue"))
+    shop = OperatorWithHooks(1, hook(onError="Continue"))
     add_pod(shop.kube, "db-1", "db")["status"]["containerStatuses"] = CRASHING
     shop.work().check()
     assert (shop.reasons("Ready"), shop.reasons("Consistent")) == (["Committed"], ["HookUnreachable"])
@@ -85,7 +85,7 @@ def test_continue_leaves_a_crashing_replica_out_and_says_so():
 @pytest.mark.parametrize(("on_error", "ready"), [("Fail", "HookUnreachable"), ("Continue", "Committed")])
 @pytest.mark.parametrize("lost", ["db-0", "fs-0"])
 def test_a_pod_that_is_lost_after_the_check_is_given_up_soon(on_error, ready, lost):
-    shop = Shop(1, hook("db", onError=on_error), hook("fs", onError=on_error))
+    shop = OperatorWithHooks(1, hook("db", onError=on_error), hook("fs", onError=on_error))
     add_pod(shop.kube, "db-1", "db")
     shop.work(until="Freezing").pods.unreachable.add(lost)
     shop.work(late_poll_seconds=30).check()
@@ -95,7 +95,7 @@ def test_a_pod_that_is_lost_after_the_check_is_given_up_soon(on_error, ready, lo
 
 @pytest.mark.parametrize(("phase", "reason"), [("Pending", "HooksHeld"), ("Running", "HookInterrupted")])
 def test_a_pending_pod_spoils_the_snapshots_only_if_it_starts(phase, reason):
-    shop = Shop(1, hook())
+    shop = OperatorWithHooks(1, hook())
     status = add_pod(shop.kube, "db-1", "db")["status"]
     status["phase"] = "Pending"
     shop.work(until="Snapshotting")
@@ -104,7 +104,7 @@ def test_a_pending_pod_spoils_the_snapshots_only_if_it_starts(phase, reason):
 
 
 def test_nothing_is_frozen_until_a_pending_replica_has_started():
-    shop = Shop(1, hook())
+    shop = OperatorWithHooks(1, hook())
     status = add_pod(shop.kube, "db-1", "db")["status"]
     status["phase"] = "Pending"
     work_for(shop, 100)
@@ -116,7 +116,7 @@ def test_nothing_is_frozen_until_a_pending_replica_has_started():
 
 
 def test_two_sets_with_the_same_pods_take_turns():
-    shop = Shop(1, hook("db"), hook("fs"))
+    shop = OperatorWithHooks(1, hook("db"), hook("fs"))
     shop.add("second", 1, hook("db"), hook("fs"))
     shop.cloud.snapshot_seconds = 60
     assert shop.work().check().reasons("Consistent") == ["HooksHeld"] * 2
@@ -137,7 +137,7 @@ REFUSALS = {
     sampled(product(REFUSALS, ["create_snapshot", "snapshots_tagged", "find_volume"], [1, 2]), 7, unpack=True),
 )
 def test_the_application_does_not_wait_for_a_back_off(status, verb, size):
-    shop = Shop(size, hook(maxFreeze="15m")).work(until="Snapshotting")
+    shop = OperatorWithHooks(size, hook(maxFreeze="15m")).work(until="Snapshotting")
     shop.faults.fail_next(verb, REFUSALS[status], times=1000)
     work_for(shop, 60)
     assert shop.freeze_problems() == [""]
@@ -148,7 +148,7 @@ def test_the_application_does_not_wait_for_a_back_off(status, verb, size):
 @pytest.mark.parametrize("stage", ["Snapshotting", "Thawing"])
 @pytest.mark.parametrize("trouble", ["bank", "secret", "cancel"])
 def test_a_thaw_needs_neither_bank_nor_cloud(trouble, stage):
-    shop = Shop(1, hook()).work(until=stage)
+    shop = OperatorWithHooks(1, hook()).work(until=stage)
     if trouble == "bank":
         shop.context.open_bank = no_bank
     elif trouble == "secret":
@@ -162,7 +162,7 @@ def test_a_thaw_needs_neither_bank_nor_cloud(trouble, stage):
 
 @pytest.mark.parametrize("busy", [0, 1])
 def test_nothing_is_frozen_while_a_volume_is_busy(busy):
-    shop = Shop(2, hook())
+    shop = OperatorWithHooks(2, hook())
     shop.volume(busy).status = "backing-up"
     work_for(shop, 200)
     assert (shop.reasons("Ready")[busy], shop.pods.freezes) == ("VolumeBusy", {})
@@ -172,7 +172,7 @@ def test_nothing_is_frozen_while_a_volume_is_busy(busy):
 
 
 def test_a_volume_that_stays_busy_freezes_nothing():
-    shop = Shop(1, hook())
+    shop = OperatorWithHooks(1, hook())
     shop.volume(0).status = "maintenance"
     assert (shop.work().check().reasons("Ready"), shop.pods.freezes) == (["SnapshotTooLate"], {})
     assert "is maintenance" in condition(shop.raw(shop.keys[0]), "Ready")["message"]

@@ -34,7 +34,7 @@ from tests.fakes.quota import CINDER_DEFAULTS
 from tests.fakes.transfers import FakeTransfers
 from tests.fixtures.namespace import condition
 from tests.sweeps import sampled
-from tests.unit.controllers.context.test_orphans import BACKUP, House
+from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
 
 SEEDS = 500 if os.environ.get("CINDERBANK_NIGHTLY") else 10
 
@@ -47,7 +47,7 @@ class CountingCinder(FakeCinder):
         return super().quota_left()
 
 
-class Project(House):
+class ProjectWithQuota(NamespaceWithBackup):
     """One project, and an operator with the slots that it has in a cluster."""
 
     def __init__(self, *sizes_gib, slots=DEFAULT_TRANSFER_SLOTS[True]):
@@ -152,7 +152,7 @@ class Project(House):
 
 @pytest.mark.parametrize("as_set", [False, True])
 def test_snapshots_leave_room_for_a_temporary_volume_with_cinders_defaults(as_set):
-    project = Project() if as_set else Project(*[100] * 6)
+    project = ProjectWithQuota() if as_set else ProjectWithQuota(*[100] * 6)
     if as_set:
         project.set(*[100] * 6)
     project.cloud.quotas[""] = CINDER_DEFAULTS
@@ -162,7 +162,7 @@ def test_snapshots_leave_room_for_a_temporary_volume_with_cinders_defaults(as_se
 @pytest.mark.parametrize("seed", sampled(range(SEEDS), 2))
 def test_if_one_fits_all_complete_and_cinder_refuses_nothing(seed):
     chance = random.Random(seed)
-    project = Project(slots=chance.choice([1, 2, 8]))
+    project = ProjectWithQuota(slots=chance.choice([1, 2, 8]))
     for _ in range(chance.randint(2, 5)):
         sizes = chance.choices([1, 10, 60, 100], k=chance.randint(1, 3))
         where = {"volume_type": chance.choice(["ssd", "hdd"]), "namespace": chance.choice(["team", "team", "other"])}
@@ -181,7 +181,7 @@ def test_if_one_fits_all_complete_and_cinder_refuses_nothing(seed):
 
 
 def test_a_set_needs_one_temporary_volume_and_gets_its_turn_before_those_that_wait_for_its_quota():
-    project = Project(slots=2)
+    project = ProjectWithQuota(slots=2)
     project.set(10, 30, 20, hooks=[hook()])
     project.leave(gigabytes=90, volumes=1).work(lambda: project.cloud.snapshots)
     for _ in range(3):
@@ -192,14 +192,14 @@ def test_a_set_needs_one_temporary_volume_and_gets_its_turn_before_those_that_wa
 
 
 def test_small_backups_do_not_starve_a_large_one_and_other_types_do_not_wait():
-    project = Project(10, 100, *[10] * 4)
+    project = ProjectWithQuota(10, 100, *[10] * 4)
     other = project.backup(10, "hdd")
     project.leave(gigabytes_ssd=200).all_complete()
     assert project.begun[:3] == [project.keys[0], other, project.keys[1]]
 
 
 def test_only_the_first_of_those_that_wait_reads_the_quota():
-    project = Project(*[1] * 15)
+    project = ProjectWithQuota(*[1] * 15)
     for _ in range(15):
         project.set(1)
     project.jobs[project.keys[0]].seconds = 800
@@ -215,7 +215,7 @@ def test_only_the_first_of_those_that_wait_reads_the_quota():
     [("gigabytes_ssd", "gigabytes_ssd has 50 free of the 200 needed"), ("per_volume_gigabytes", "allows 50 GiB")],
 )
 def test_a_backup_that_never_fits_holds_nothing_blocks_nobody_and_ends(quota, text):
-    project = Project(100, 10, 10, slots=1).leave(**{quota: 50})
+    project = ProjectWithQuota(100, 10, 10, slots=1).leave(**{quota: 50})
     large = project.keys[0]
     project.work(lambda: project.reasons() == ["QuotaTooSmall", "Committed", "Committed"], minutes=2)
     assert text in condition(project.raw(large), "Stalled")["message"]
@@ -225,27 +225,27 @@ def test_a_backup_that_never_fits_holds_nothing_blocks_nobody_and_ends(quota, te
 
 @pytest.mark.parametrize("hooks", [[], [hook()]])
 def test_a_stalled_backup_continues_when_the_quota_is_raised(hooks):
-    project = Project()
+    project = ProjectWithQuota()
     project.backup(10, hooks=hooks)
     project.leave(snapshots=0).work(lambda: project.stalled, minutes=0.5)
     assert project.leave(snapshots=1).work().reasons() == ["Committed"]
 
 
 def test_snapshots_need_no_gigabytes_in_a_cloud_that_does_not_count_them():
-    project = Project(100, 100)
+    project = ProjectWithQuota(100, 100)
     project.set(100, 100, hooks=[hook()])
     project.cloud.no_snapshot_gb_quota = True
     project.leave(gigabytes=100).all_complete()
 
 
 def test_one_snapshot_shows_that_the_cloud_counts_them_and_is_given_back():
-    project = Project(100, 100).leave(gigabytes=150)
+    project = ProjectWithQuota(100, 100).leave(gigabytes=150)
     project.work(lambda: len(project.stalled) == 2, minutes=1)
     assert (project.cloud.snapshots_made, project.cloud.snapshots, project.cloud.over_quota) == (1, {}, [])
 
 
 def test_a_given_snapshot_needs_only_a_volume_of_its_own_size():
-    project, snapshot_id = Project(), "99999999-2222-4333-8444-555555555555"
+    project, snapshot_id = ProjectWithQuota(), "99999999-2222-4333-8444-555555555555"
     project.backup(10, source={"snapshotID": snapshot_id})
     (volume,) = project.cloud.volumes.values()
     made = project.cinder.create_snapshot(volume.id, name="mine", description="", metadata={})
@@ -255,7 +255,7 @@ def test_a_given_snapshot_needs_only_a_volume_of_its_own_size():
 
 
 def test_a_quota_that_cannot_be_read_stops_nothing():
-    project = Project(1)
+    project = ProjectWithQuota(1)
     project.set(1, 1, hooks=[hook()])
     project.cloud.faults.fail_next("quota_left", Unavailable("503"), times=1000)
     project.all_complete()
@@ -263,7 +263,7 @@ def test_a_quota_that_cannot_be_read_stops_nothing():
 
 @pytest.mark.parametrize("hooks", [None, [hook()]])
 def test_a_reading_that_fails_for_a_moment_lets_nobody_pass(hooks):
-    project = Project(100).leave(snapshots=1)
+    project = ProjectWithQuota(100).leave(snapshots=1)
     project.jobs[project.keys[0]].seconds = 100
     project.work(lambda: project.reasons() == ["Transferring"])
     second = project.backup(100, hooks=hooks)
@@ -274,7 +274,7 @@ def test_a_reading_that_fails_for_a_moment_lets_nobody_pass(hooks):
 
 @pytest.mark.parametrize("crash", ["", "before", "after"])
 def test_a_snapshot_is_given_back_if_a_stranger_takes_the_room_of_the_volumes(crash):
-    project = Project(100, 100, 100).leave(gigabytes=600)
+    project = ProjectWithQuota(100, 100, 100).leave(gigabytes=600)
     project.work(lambda: len(project.cloud.snapshots) == 3)
     project.cloud.add_volume("stranger", size_gib=300)
     project.cloud.faults.crashes = {(project.cloud.faults.begun, crash)}
@@ -283,7 +283,7 @@ def test_a_snapshot_is_given_back_if_a_stranger_takes_the_room_of_the_volumes(cr
 
 
 def test_the_snapshot_of_a_set_is_never_taken_again_but_one_failure_frees_the_others():
-    project = Project()
+    project = ProjectWithQuota()
     project.set(100, 100, 100, hooks=[hook()])
     project.leave(gigabytes=400).work(lambda: len(project.cloud.snapshots) == 3)
     project.cloud.add_volume("stranger", size_gib=100)
@@ -293,7 +293,7 @@ def test_the_snapshot_of_a_set_is_never_taken_again_but_one_failure_frees_the_ot
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_restores_drills_and_backups_do_not_take_what_the_others_have_reserved(restarts):
-    project = Project(1).work()
+    project = ProjectWithQuota(1).work()
     restore = project.restore()
     project.jobs[restore].seconds = 30
     project.work(lambda: restore in project.begun)
@@ -306,21 +306,21 @@ def test_restores_drills_and_backups_do_not_take_what_the_others_have_reserved(r
 
 
 def test_a_restore_comes_before_the_backups_that_wait():
-    project = Project(1, 1, 1, 1).leave(gigabytes=3)
+    project = ProjectWithQuota(1, 1, 1, 1).leave(gigabytes=3)
     project.work(lambda: project.keys[1] in project.begun and project.reasons()[0] == "Committed")
     restore = project.restore()
     assert project.all_complete().begun[2] == restore
 
 
 def test_a_hidden_quota_that_refuses_the_snapshot_ends_the_backup():
-    project = Project(1).leave(snapshots=0)
+    project = ProjectWithQuota(1).leave(snapshots=0)
     project.cloud.quota_left = None
     assert project.work(minutes=150).reasons() == ["QuotaExceeded"]
 
 
 def test_backups_that_do_not_know_of_each_other_do_not_block_each_other():
     """As those of two processes: each reserves under another name of the same project."""
-    project = Project(100)
+    project = ProjectWithQuota(100)
     project.backup(100, namespace="other")
     project.open = lambda namespace, *_: SimpleNamespace(**{**vars(project.clients), "project": namespace})
     assert project.leave(gigabytes=200).work(minutes=15).reasons() == ["Committed"] * 2
@@ -345,15 +345,15 @@ def test_backups_take_turns_at_the_quota_of_the_project_of_the_nodes():
 
 
 def test_a_volume_whose_answer_was_lost_in_a_restart_is_not_taken_for_a_strangers():
-    effects = Project(1, 1).leave(volumes=1).work().cloud.faults.tried
-    project = Project(1, 1).leave(volumes=1)
+    effects = ProjectWithQuota(1, 1).leave(volumes=1).work().cloud.faults.tried
+    project = ProjectWithQuota(1, 1).leave(volumes=1)
     project.cloud.faults.crashes = {(effects.index("create_volume_from_snapshot"), "after")}
     project.all_complete()
 
 
 @pytest.mark.parametrize(("members", "slow"), [(3, "delete"), (3, "upload"), (6, "transfer")])
 def test_those_behind_a_slow_backup_complete(members, slow):
-    project = Project()
+    project = ProjectWithQuota()
     for key in project.set(*[10] * members):
         project.jobs[key].seconds = 6 * 3600 if slow == "transfer" else 5
     project.cloud.delete_seconds = 3600 if slow == "delete" else 1

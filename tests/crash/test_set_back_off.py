@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.errors import AuthRefused, Forbidden
 from tests.crash.test_freeze import longest_freeze, work_for
-from tests.crash.test_sets import Shop, hook
+from tests.crash.test_sets import OperatorWithHooks, hook
 from tests.fixtures.namespace import condition
 
 MEMBERS = pytest.mark.parametrize("number", [0, 1], ids=["leader", "follower"])
@@ -41,7 +41,7 @@ def block_once_begun(shop, number):
 @MEMBERS
 @pytest.mark.parametrize("seconds", [20, 60])
 def test_a_short_refusal_does_not_tear_a_set_without_hooks(number, seconds):
-    shop = Shop(2)
+    shop = OperatorWithHooks(2)
     refuse_snapshots(shop, number, AuthRefused("refused"), seconds)
     assert shop.work().check().reasons("Together") == ["TakenTogether"] * 2
 
@@ -49,7 +49,7 @@ def test_a_short_refusal_does_not_tear_a_set_without_hooks(number, seconds):
 @MEMBERS
 @pytest.mark.parametrize("error", [AuthRefused("wrong password"), Forbidden("no role")], ids=["401", "403"])
 def test_a_lasting_refusal_delays_the_other_member_by_two_minutes_and_is_named(number, error):
-    shop = Shop(2)
+    shop = OperatorWithHooks(2)
     refuse_snapshots(shop, number, error, 400)
     work_for(shop, 110)
     assert shop.reasons("Together") == ["Pending"] * 2
@@ -66,7 +66,7 @@ def test_a_lasting_refusal_delays_the_other_member_by_two_minutes_and_is_named(n
 
 @pytest.mark.parametrize("hooks", [(), (hook(),)], ids=["plain", "hooks"])
 def test_keys_that_are_refused_as_the_set_begins_do_not_tear_it(hooks):
-    shop = Shop(2, *hooks)
+    shop = OperatorWithHooks(2, *hooks)
     check, errors = shop.bank.try_writing, [Forbidden("the keys are refused")]
 
     def refuse_once(*given, **named):
@@ -80,7 +80,7 @@ def test_keys_that_are_refused_as_the_set_begins_do_not_tear_it(hooks):
 
 @pytest.mark.parametrize("hooks", [(), (hook(),)], ids=["plain", "hooks"])
 def test_nothing_begins_while_a_member_is_blocked(hooks):
-    shop = Shop(2, *hooks)
+    shop = OperatorWithHooks(2, *hooks)
     unblock = block_once_begun(shop, 0)
     work_for(shop, 20)
     assert (shop.creates(), shop.pods.freezes) == ("", {})
@@ -90,7 +90,7 @@ def test_nothing_begins_while_a_member_is_blocked(hooks):
 
 
 def test_the_freeze_begins_without_a_member_that_stays_blocked():
-    shop = Shop(2, hook())
+    shop = OperatorWithHooks(2, hook())
     unblock = block_once_begun(shop, 0)
     work_for(shop, 150)
     assert shop.reasons("Ready")[1] == "Committed" and longest_freeze(shop, "db-0") < 10
@@ -104,7 +104,7 @@ def test_the_freeze_begins_without_a_member_that_stays_blocked():
     ("hooks", "limit"), [((), "spec.timeouts.snapshot"), ((hook(maxFreeze="10s", onError="Continue"),), "maxFreeze")]
 )
 def test_a_slow_snapshot_names_its_limit(hooks, limit):
-    shop = Shop(2, *hooks)
+    shop = OperatorWithHooks(2, *hooks)
     shop.cloud.snapshot_seconds = 100
     for key in shop.keys:
         shop.raw(key)["spec"]["timeouts"] = {"snapshot": "1m"}

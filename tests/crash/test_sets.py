@@ -27,7 +27,7 @@ from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.transfers import FakeTransfers
 from tests.fixtures.namespace import condition
 from tests.sweeps import sample_and_all
-from tests.unit.controllers.context.test_orphans import BACKUP, House
+from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
 
 NIGHTLY = bool(os.environ.get("CINDERBANK_NIGHTLY"))
 
@@ -66,7 +66,7 @@ class Transfers(FakeTransfers):
         super().start(transfer)
 
 
-class Shop(House):
+class OperatorWithHooks(NamespaceWithBackup):
     """An operator with one transfer slot, and the Pods db-0 and fs-0."""
 
     def __init__(self, size: int = 0, *hooks: Raw) -> None:
@@ -126,7 +126,7 @@ class Shop(House):
         self.kube.delete(object_path(key.kind, key.namespace, key.name), key.uid)
         self.see(key)
 
-    def work(self, until: str = "", late_poll_seconds: float = 0.5) -> Shop:
+    def work(self, until: str = "", late_poll_seconds: float = 0.5) -> OperatorWithHooks:
         """Ticks until the first backup is in this stage, or until all have ended. After two minutes the queue is looked
         at only every `late_poll_seconds`."""
         late_at = self.clock.now() + timedelta(minutes=2)
@@ -168,7 +168,7 @@ class Shop(House):
     def freeze_problems(self) -> list[str]:
         return [each.problem for each in self.pods.freezes.values()]
 
-    def check(self) -> Shop:
+    def check(self) -> OperatorWithHooks:
         """Nothing is left, and what is called consistent was taken from start to end while all its Pods were frozen."""
         self.cloud.settle()
         assert not self.cloud.snapshots and not self.cloud.images
@@ -184,7 +184,7 @@ class Shop(House):
 
 
 def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> None:
-    shop = Shop(3, hook("db"), hook("fs")).work().check()
+    shop = OperatorWithHooks(3, hook("db"), hook("fs")).work().check()
     assert shop.creates() == "sssvvv"
     assert (shop.reasons("Ready"), shop.reasons("Together")) == (["Committed"] * 3, ["TakenTogether"] * 3)
     of_set = {SET_TAG: "shop", TOGETHER_TAG: "true", CONSISTENT_TAG: "true"}
@@ -197,7 +197,7 @@ def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> Non
 
 
 def test_hooks_need_no_set() -> None:
-    shop = Shop()
+    shop = OperatorWithHooks()
     shop.add("", 1, hook())
     assert shop.work().check().jobs[shop.keys[0]].tags == {OBJECT_TAG: "team/n0000", CONSISTENT_TAG: "true"}
 
@@ -207,8 +207,8 @@ def test_hooks_need_no_set() -> None:
 @pytest.mark.parametrize("stride", sample_and_all(5, 1))
 def test_the_operator_is_killed_at_each_effect(when: str, down_seconds: int, stride: int) -> None:
     found = set()
-    for effect in every(stride, range(Shop(2, hook()).work(until="Done").faults.begun)):
-        shop = Shop(2, hook())
+    for effect in every(stride, range(OperatorWithHooks(2, hook()).work(until="Done").faults.begun)):
+        shop = OperatorWithHooks(2, hook())
         shop.faults.crashes, shop.down_seconds = {(effect, when)}, down_seconds
         shop.work().check()
         assert not shop.faults.crashes and len(shop.pods.freezes) == 1
@@ -219,7 +219,7 @@ def test_the_operator_is_killed_at_each_effect(when: str, down_seconds: int, str
 @pytest.mark.parametrize("seed", range(300 if NIGHTLY else 3))
 def test_a_slow_watch_and_crashes_never_make_a_late_snapshot_consistent(seed: int) -> None:
     chance = random.Random(seed)
-    shop = Shop(3, hook(onError="Continue", maxFreeze="20s"))
+    shop = OperatorWithHooks(3, hook(onError="Continue", maxFreeze="20s"))
     shop.watch_lag, shop.down_seconds = lambda: chance.expovariate(0.3), chance.choice([1, 15, 900])
     shop.faults.crashes = {(chance.randrange(15), chance.choice(["before", "after"])) for _ in range(2)}
     assert shop.work().check().reasons("Ready") == ["Committed"] * 3
@@ -227,18 +227,18 @@ def test_a_slow_watch_and_crashes_never_make_a_late_snapshot_consistent(seed: in
 
 @pytest.mark.parametrize(("on_error", "ready"), [("Fail", "HookFailed"), ("Continue", "Committed")])
 def test_a_hook_fails_and_the_one_before_it_is_thawed(on_error: str, ready: str) -> None:
-    shop = Shop(2, hook("db"), hook("fs", before="false", onError=on_error)).work().check()
+    shop = OperatorWithHooks(2, hook("db"), hook("fs", before="false", onError=on_error)).work().check()
     assert (shop.reasons("Ready"), shop.reasons("Consistent")) == ([ready] * 2, ["HookFailed"] * 2)
     assert shop.freeze_problems() == ["", "before-exit 1"]
 
 
 def test_nothing_runs_if_a_hook_finds_no_pod() -> None:
-    shop = Shop(2, hook("db"), hook("typo")).work()
+    shop = OperatorWithHooks(2, hook("db"), hook("typo")).work()
     assert (shop.reasons("Ready"), shop.faults.effects) == (["HookPodsMismatch"] * 2, [])
 
 
 def test_a_pod_that_cannot_be_reached_does_not_keep_the_others_frozen() -> None:
-    shop = Shop(1, hook("db"), hook("fs")).work(until="Thawing")
+    shop = OperatorWithHooks(1, hook("db"), hook("fs")).work(until="Thawing")
     shop.pods.unreachable.add("fs-0")
     assert shop.work(late_poll_seconds=30).check().reasons("Ready") == ["HookUnreachable"]
     assert shop.freeze_problems() == ["", "expired"]
@@ -247,7 +247,7 @@ def test_a_pod_that_cannot_be_reached_does_not_keep_the_others_frozen() -> None:
 @pytest.mark.parametrize("number", [0, 1], ids=["leader", "follower"])
 @pytest.mark.parametrize(("status", "reason"), [("error", "VolumeInError"), ("retyping", "SnapshotTooLate")])
 def test_a_member_without_a_snapshot_does_not_spoil_the_other(number: int, status: str, reason: str) -> None:
-    shop = Shop(2, hook(maxFreeze="10s"))
+    shop = OperatorWithHooks(2, hook(maxFreeze="10s"))
     shop.volume(number).status = status
     shop.work().check()
     assert shop.reasons("Ready")[number] == reason
@@ -258,7 +258,7 @@ def test_a_member_without_a_snapshot_does_not_spoil_the_other(number: int, statu
 @pytest.mark.parametrize("numbers", [[0], [1], [0, 1]], ids=["leader", "follower", "both"])
 @pytest.mark.parametrize("stage", ["Freezing", "Snapshotting", "Thawing"])
 def test_members_are_deleted(numbers: list[int], stage: str) -> None:
-    shop = Shop(2, hook()).work(until=stage)
+    shop = OperatorWithHooks(2, hook()).work(until=stage)
     for number in numbers:
         shop.delete(number)
     assert shop.work().check().reasons("Ready") == ["Committed"] * (2 - len(numbers))
@@ -266,13 +266,13 @@ def test_members_are_deleted(numbers: list[int], stage: str) -> None:
 
 
 def test_the_leader_is_removed_by_force() -> None:
-    shop = Shop(2, hook()).work(until="Snapshotting")
+    shop = OperatorWithHooks(2, hook()).work(until="Snapshotting")
     shop.delete(0, by_force=True)
     assert shop.work().check().reasons("Ready") == ["SetInterrupted"]
 
 
 def test_a_member_that_comes_too_late_gets_a_freeze_of_its_own() -> None:
-    shop = Shop()
+    shop = OperatorWithHooks()
     shop.add("shop", 2, hook())
     shop.work(until="Done").add("shop", 2, hook())
     shop.work().check()
@@ -283,13 +283,13 @@ def test_a_member_that_comes_too_late_gets_a_freeze_of_its_own() -> None:
     ("verb", "error"), [("create_snapshot", OutcomeUnknown), ("freeze", Unavailable), ("thaw", Unavailable)]
 )
 def test_an_answer_is_lost(verb: str, error: type[Exception]) -> None:
-    shop = Shop(2, hook())
+    shop = OperatorWithHooks(2, hook())
     shop.faults.fail_next(verb, error("no answer"), when="after")
     assert shop.work().check().reasons("Consistent") == ["HooksHeld"] * 2
 
 
 def test_no_data_moves_before_the_last_snapshot_of_the_run() -> None:
-    shop = Shop(1)
+    shop = OperatorWithHooks(1)
     shop.add("second", 1)
     shop.faults.fail_next("create_snapshot", Unavailable("busy"))
     assert shop.work().check().creates() == "ssvv"
@@ -297,7 +297,7 @@ def test_no_data_moves_before_the_last_snapshot_of_the_run() -> None:
 
 @pytest.mark.parametrize("quota", ["most_snapshots", "most_gib"])
 def test_sets_take_turns_if_the_quota_is_enough_for_one(quota: str) -> None:
-    shop, count = Shop(), 200 if NIGHTLY and quota == "most_gib" else 6
+    shop, count = OperatorWithHooks(), 200 if NIGHTLY and quota == "most_gib" else 6
     setattr(shop.cinder, quota, 3)
     for number in range(count):
         shop.add(f"server-{(count - 1 - number) // 2:04}", 2)  # the first set is the last one in the queue
@@ -307,7 +307,7 @@ def test_sets_take_turns_if_the_quota_is_enough_for_one(quota: str) -> None:
 
 @pytest.mark.parametrize(("hooks", "ready", "creates"), [([], "Committed", "svsv"), ([hook()], "SetExceedsQuota", "")])
 def test_snapshots_never_take_the_quota_of_the_temporary_volume(hooks: list[Raw], ready: str, creates: str) -> None:
-    shop = Shop(2, *hooks)
+    shop = OperatorWithHooks(2, *hooks)
     shop.cinder.most_gib = 2
     shop.work().check()
     assert (shop.reasons("Ready"), shop.reasons("Together")) == ([ready] * 2, ["SetExceedsQuota"] * 2)
@@ -315,7 +315,7 @@ def test_snapshots_never_take_the_quota_of_the_temporary_volume(hooks: list[Raw]
 
 
 def test_a_set_leaves_quota_for_an_older_backup_without_a_set() -> None:
-    shop = Shop()
+    shop = OperatorWithHooks()
     shop.cinder.most_gib, shop.cloud.snapshot_seconds = 4, 10
     for name in ("", "", "", "shop", "shop", "shop"):
         shop.add(name, 3)
@@ -324,7 +324,7 @@ def test_a_set_leaves_quota_for_an_older_backup_without_a_set() -> None:
 
 
 def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -> None:
-    shop = Shop(1).work(until="Done")
+    shop = OperatorWithHooks(1).work(until="Done")
     long = shop.keys[0]
     shop.cinder.most_snapshots, shop.jobs[long].seconds = 2, 600
     for _ in range(3):
@@ -336,7 +336,7 @@ def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -
 
 
 def test_a_partial_set_is_backed_up_and_claims_nothing() -> None:
-    shop = Shop(2, hook())
+    shop = OperatorWithHooks(2, hook())
     for key in shop.keys:
         shop.raw(key)["spec"]["set"]["partial"] = True
     assert shop.work().check().reasons("Ready") == ["Committed"] * 2

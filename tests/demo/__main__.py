@@ -16,7 +16,7 @@ from tests.environment.rig import Rig
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, phase_of
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 SAMPLES = ROOT / "deploy" / "samples"
 CONTENT = Content(size_gib=3, used_mib=600, seed=20)
@@ -36,7 +36,7 @@ def main() -> int:
         return quick.main()
     if code:
         return 1
-    stage = Stage(Rig.open())
+    stage = RealServices(Rig.open())
     a, b = stage.site("a"), stage.site("b")
     operators = []
     try:
@@ -59,7 +59,7 @@ def main() -> int:
     return 0
 
 
-def play(screen: Screen, a: Site, b: Site) -> None:
+def play(screen: Screen, a: RealSite, b: RealSite) -> None:
     at_a, at_b = a.namespace(NAMESPACE), b.namespace(NAMESPACE)
 
     screen.title(f"Site A: a volume of {CONTENT.size_gib} GiB, {CONTENT.used_mib} MiB of it used")
@@ -90,7 +90,7 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     print("\n" + table(figures(done, back)))
 
 
-def furnish(screen: Screen, site: Site, namespace: Namespace) -> None:
+def furnish(screen: Screen, site: RealSite, namespace: Namespace) -> None:
     """Secrets by kubectl, the BackupBank from its sample."""
     s3 = site.stage.environment
     namespace.create()

@@ -18,7 +18,7 @@ from tests.fixtures.gate import Gate
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.operator_process import OperatorProcess
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 WORKER = os.environ.get("PYTEST_XDIST_WORKER") or os.environ.get("CINDERBANK_NIGHTLY_PART")
 """The name of this process among those that run tests side by side."""
@@ -46,12 +46,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
-def stage() -> Stage:
-    return Stage(required_rig(), own_project=WORKER)
+def stage() -> RealServices:
+    return RealServices(required_rig(), own_project=WORKER)
 
 
 @pytest.fixture(scope="session")
-def shared_nodes(stage: Stage) -> Iterator[None]:
+def shared_nodes(stage: RealServices) -> Iterator[None]:
     """Nova and a node at each site, started once for the suite `pods`."""
     with devices.nodes(stage):
         yield
@@ -61,7 +61,7 @@ def shared_nodes(stage: Stage) -> Iterator[None]:
 class Running:
     """A site with its operator."""
 
-    site: Site
+    site: RealSite
     operator: OperatorProcess
     unused: list[str] = field(default_factory=list)
     """Names of namespaces that the operator serves; empty if it serves all."""
@@ -90,7 +90,7 @@ class Running:
         return self.site.namespace(name)
 
 
-def _running(stage: Stage, letter: str) -> Iterator[Running]:
+def _running(stage: RealServices, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
     site.install()
     # Volumes of this cloud may become persistent volumes: test_pvcs.py.
@@ -104,17 +104,17 @@ def _running(stage: Stage, letter: str) -> Iterator[Running]:
 
 
 @pytest.fixture(scope="session")
-def a(stage: Stage) -> Iterator[Running]:
+def a(stage: RealServices) -> Iterator[Running]:
     yield from _running(stage, "a")
 
 
 @pytest.fixture(scope="session")
-def b(stage: Stage) -> Iterator[Running]:
+def b(stage: RealServices) -> Iterator[Running]:
     yield from _running(stage, "b")
 
 
 @pytest.fixture
-def gate(stage: Stage) -> Iterator[Gate]:
+def gate(stage: RealServices) -> Iterator[Gate]:
     """In front of the S3 server, for a bank that names `gate.url` as its endpoint."""
     found = Gate(stage.environment["S3_ENDPOINT"])
     yield found
@@ -122,7 +122,7 @@ def gate(stage: Stage) -> Iterator[Gate]:
 
 
 @dataclass
-class Scene:
+class SiteNamespaces:
     """One test's namespaces at both sites, on one bank prefix of its own."""
 
     at_a: Namespace
@@ -132,14 +132,14 @@ class Scene:
 
 
 @pytest.fixture
-def scene(request: pytest.FixtureRequest, stage: Stage, a: Running, b: Running) -> Scene:
+def scene(request: pytest.FixtureRequest, stage: RealServices, a: Running, b: Running) -> SiteNamespaces:
     return make_scene(stage, a, b, request.node.name)
 
 
-def make_scene(stage: Stage, a: Running, b: Running, test: str) -> Scene:
+def make_scene(stage: RealServices, a: Running, b: Running, test: str) -> SiteNamespaces:
     unique = f"{re.sub('[^a-z0-9]+', '-', test.lower()).strip('-')[:40]}-{os.urandom(3).hex()}"
     at_a, at_b = a.namespace(unique), b.namespace(unique)
     # One site with maintenance is enough for a bank.
     a.site.furnish(at_a, prefix=unique)
     b.site.furnish(at_b, prefix=unique, maintenance={"suspend": True})
-    return Scene(at_a, at_b, Bucket(stage.environment), unique)
+    return SiteNamespaces(at_a, at_b, Bucket(stage.environment), unique)

@@ -12,7 +12,7 @@ import pytest
 
 from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.environment import debian_tree
 from tests.environment.debian_tree import BOOTED, GUEST_BYTES, Tree
 from tests.environment.openstack import volumes
@@ -20,7 +20,7 @@ from tests.fixtures.cloud import GIB, MIB
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.namespace import condition
 from tests.fixtures.person import Person
-from tests.fixtures.site import Stage, backup, restore
+from tests.fixtures.site import RealServices, backup, restore
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400)]
 
@@ -28,8 +28,8 @@ VOLUME, BACKUP = "debian", "of-debian"
 
 
 @dataclass(frozen=True)
-class BackedUp:
-    scene: Scene
+class BackedUpBootVolume:
+    scene: SiteNamespaces
     volume_id: str
     backup_id: str
 
@@ -40,7 +40,7 @@ def tree() -> Tree:
 
 
 @pytest.fixture(scope="module")
-def guest(stage: Stage, a: Running, b: Running, tree: Tree) -> Iterator[BackedUp]:
+def guest(stage: RealServices, a: Running, b: Running, tree: Tree) -> Iterator[BackedUpBootVolume]:
     scene, cloud = make_scene(stage, a, b, "boot"), a.site.cloud
     volume_id = cloud.make_blank_volume(VOLUME, GUEST_BYTES // GIB)
     try:
@@ -50,7 +50,7 @@ def guest(stage: Stage, a: Running, b: Running, tree: Tree) -> Iterator[BackedUp
         cloud.connection.block_storage.set_volume_bootable_status(volume_id, True)
         scene.at_a.apply(backup(BACKUP, source={"volumeID": volume_id}))
         done = scene.at_a.wait_phase("volumebackup", BACKUP, "Completed", seconds=1200)
-        yield BackedUp(scene, volume_id, done["status"]["backupID"])
+        yield BackedUpBootVolume(scene, volume_id, done["status"]["backupID"])
     finally:
         cloud.delete_volume(volume_id)
 
@@ -60,7 +60,9 @@ def require_booted(console: str) -> None:
     assert "0 loaded units listed" in console.partition(BOOTED)[2], console
 
 
-def test_the_restored_volume_boots(guest: BackedUp, stage: Stage, b: Running, tree: Tree, tmp_path: Path) -> None:
+def test_the_restored_volume_boots(
+    guest: BackedUpBootVolume, stage: RealServices, b: Running, tree: Tree, tmp_path: Path
+) -> None:
     there, disk = guest.scene.at_b, tmp_path / "disk"
     there.apply(restore(VOLUME, backup_id=guest.backup_id))
     volume_id = there.wait_phase("volumerestore", VOLUME, "Completed", seconds=1200)["status"]["volumeID"]
@@ -77,7 +79,9 @@ def test_the_restored_volume_boots(guest: BackedUp, stage: Stage, b: Running, tr
         b.site.cloud.delete_volume(volume_id)
 
 
-def test_it_boots_from_the_bank_as_the_docs_say(guest: BackedUp, b: Running, tree: Tree, tmp_path: Path) -> None:
+def test_it_boots_from_the_bank_as_the_docs_say(
+    guest: BackedUpBootVolume, b: Running, tree: Tree, tmp_path: Path
+) -> None:
     person = Person(b.site, guest.scene.at_b, tmp_path)
     # Should qemu fail, the server must not outlive the shell. `wait` gives its exit code.
     before = "exec </dev/null; trap 'kill $(jobs -p) 2>/dev/null || true' EXIT"
@@ -89,7 +93,7 @@ def test_it_boots_from_the_bank_as_the_docs_say(guest: BackedUp, b: Running, tre
 
 @pytest.mark.parametrize("by", ["volume", "backup", "point"])
 def test_a_file_is_fetched_through_the_backup_bank(
-    by: str, guest: BackedUp, a: Running, b: Running, tree: Tree, tmp_path: Path
+    by: str, guest: BackedUpBootVolume, a: Running, b: Running, tree: Tree, tmp_path: Path
 ) -> None:
     scene, source = guest.scene, f"backup/{BACKUP}" if by == "backup" else VOLUME
     person = Person(a.site, scene.at_a, tmp_path) if by == "backup" else Person(b.site, scene.at_b, tmp_path)

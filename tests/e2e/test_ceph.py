@@ -24,7 +24,7 @@ from tests.e2e.test_pods import DEPLOYMENT, HOOK, in_pod, pod
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.e2e.test_stolen_keys import is_locked
-from tests.e2e.test_without_kubernetes import Shell
+from tests.e2e.test_without_kubernetes import LocalShell
 from tests.environment import s3
 from tests.environment.helm import helm
 from tests.environment.openstack import ceph
@@ -40,7 +40,7 @@ from tests.fixtures.locked_bucket import PREFIX, LockedBucket
 from tests.fixtures.lying_cloud import LyingCloud
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, Refused, condition, phase_of, secret
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, Site, Stage, backup, restore
+from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, RealServices, RealSite, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -54,7 +54,7 @@ VERIFIED_BYTES = 9 * CHUNK_BYTES
 FORGED_IDS = ("01K00000000000000000000001", "01K00000000000000000000002")
 
 
-def chart_values(site: Site, image_name: str) -> Object:
+def chart_values(site: RealSite, image_name: str) -> Object:
     """The clusters `other-pool` and `silent` each serve the namespace of that name."""
     repository, tag = image_name.rsplit(":", 1)
     clusters = (
@@ -72,7 +72,7 @@ def chart_values(site: Site, image_name: str) -> Object:
 
 
 @pytest.fixture(scope="module")
-def site(stage: Stage, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def site(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealSite]:
     """Site A. Its cluster is emptied first, because Helm takes over no objects that kubectl has installed."""
     found, values = stage.site("a"), tmp_path_factory.mktemp("chart") / "values.json"
     system, files = found.namespace(OPERATOR_NAMESPACE), ceph.client_files(stage.rig, "a")
@@ -100,14 +100,14 @@ def wait_for_operator(system: Namespace) -> None:
     system.wait(*DEPLOYMENT.split("/"), lambda found: found["status"].get("readyReplicas"), seconds=LIMIT_SECONDS)
 
 
-def keep_log(site: Site) -> None:
+def keep_log(site: RealSite) -> None:
     """Appends the log of the operator's Pod to the rig's log `operator-ceph`."""
     with suppress(Refused), site.stage.rig.log("operator-ceph").open("a") as log:
         log.write(site.namespace(OPERATOR_NAMESPACE).run("logs", DEPLOYMENT))
 
 
 @contextmanager
-def without_operator(site: Site) -> Iterator[None]:
+def without_operator(site: RealSite) -> Iterator[None]:
     system = site.namespace(OPERATOR_NAMESPACE)
     keep_log(site)
     system.run("scale", DEPLOYMENT, "--replicas=0")
@@ -122,7 +122,7 @@ def without_operator(site: Site) -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def nothing_is_left(stage: Stage) -> Iterator[None]:
+def nothing_is_left(stage: RealServices) -> Iterator[None]:
     cloud = stage.cloud("a")
     before = {*cloud.temporaries()}
     yield
@@ -130,13 +130,13 @@ def nothing_is_left(stage: Stage) -> Iterator[None]:
 
 
 @pytest.fixture
-def volume_id(site: Site) -> Iterator[str]:
+def volume_id(site: RealSite) -> Iterator[str]:
     found = site.make_volume("data", CONTENT)
     yield found
     site.cloud.delete_volume(found)
 
 
-def furnished(site: Site, name: str) -> Namespace:
+def furnished(site: RealSite, name: str) -> Namespace:
     home = site.namespace(name)
     site.furnish(home, prefix=f"ceph-{os.urandom(4).hex()}", maintenance={"suspend": True})
     return home
@@ -164,7 +164,7 @@ def assert_transport(status: Object, transport: str) -> None:
     assert status["transport"] in expected, (status.get("noCeph"), status.get("noDevice"))
 
 
-def assert_restored(site: Site, status: Object, transport: str, sha256: str) -> None:
+def assert_restored(site: RealSite, status: Object, transport: str, sha256: str) -> None:
     """Also deletes the volume."""
     assert_transport(status, transport)
     volume = site.cloud.volume(status["volumeID"])
@@ -173,12 +173,12 @@ def assert_restored(site: Site, status: Object, transport: str, sha256: str) -> 
     site.cloud.delete_volume(volume.id)
 
 
-def change_one_chunk(site: Site, volume_id: str, seed: int) -> None:
+def change_one_chunk(site: RealSite, volume_id: str, seed: int) -> None:
     offset, _ = next(CONTENT.pieces())
     site.stage.rig.site(site.letter).write_volume(volume_id, [(offset, random.Random(seed).randbytes(64 << 10))])
 
 
-def add_locked_bank(site: Site, home: Namespace, name: str) -> None:
+def add_locked_bank(site: RealSite, home: Namespace, name: str) -> None:
     """It is encrypted, and has its own bucket and S3 credentials with the least permissions."""
     bucket = LockedBucket(s3.ready_store(site.stage.rig, s3.MINIO))
     keys, place = bucket.keys(), {"endpoint": bucket.server.endpoint, "bucket": bucket.name}
@@ -211,7 +211,7 @@ def run_policy(home: Namespace, trigger: str) -> Object:
     return done
 
 
-def test_a_policy_with_hooks_reads_only_the_changes_of_a_pvc(stage: Stage, site: Site) -> None:
+def test_a_policy_with_hooks_reads_only_the_changes_of_a_pvc(stage: RealServices, site: RealSite) -> None:
     home, data = site.namespace("policy"), claim("data", "cinder")
     data["metadata"]["labels"] = {"app": "data"}
     home.apply(home.body, secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml}))
@@ -245,7 +245,7 @@ def test_a_policy_with_hooks_reads_only_the_changes_of_a_pvc(stage: Stage, site:
         gone_from_cinder(site, each)
 
 
-def test_the_transports_build_on_each_other_and_restore_each_other(site: Site, volume_id: str) -> None:
+def test_the_transports_build_on_each_other_and_restore_each_other(site: RealSite, volume_id: str) -> None:
     home, made, hashes = furnished(site, "mixed"), [], []
     for number, transport in enumerate(("Ceph", "Device", "Ceph", "Glance", "Ceph")):
         change_one_chunk(site, volume_id, number)
@@ -263,7 +263,7 @@ def test_the_transports_build_on_each_other_and_restore_each_other(site: Site, v
         assert_restored(site, history(home, "vrs", f"back-{at}")[-1], transport, hashes[at])
 
 
-def test_a_drill(site: Site, volume_id: str) -> None:
+def test_a_drill(site: RealSite, volume_id: str) -> None:
     home = furnished(site, "drill")
     done = ended(home, backup("data", source={"volumeID": volume_id}))
     drill = ended(home, restore("drill", backup_id=done["backupID"], drill=True))
@@ -277,7 +277,7 @@ def test_a_drill(site: Site, volume_id: str) -> None:
     [("other-pool", "CephUnusable", "CephUnusable"), ("silent", "CephUnavailable", "CephNotAllowed")],
 )
 def test_auto_falls_back_with_the_same_snapshot(
-    site: Site, volume_id: str, cluster: str, reason: str, reason_of_restore: str
+    site: RealSite, volume_id: str, cluster: str, reason: str, reason_of_restore: str
 ) -> None:
     """The cluster `silent` has no key that may write."""
     home = furnished(site, cluster)
@@ -299,7 +299,7 @@ class Foreign(NamedTuple):
 
 
 @pytest.fixture(scope="module")
-def foreign(stage: Stage) -> Iterator[Foreign]:
+def foreign(stage: RealServices) -> Iterator[Foreign]:
     """A volume of another project in the same pool. Its snapshot has the tag of a running backup."""
     other = stage.cloud("a-gamma")
     cinder, found = other.connection.block_storage, other.make_blank_volume("foreign", CONTENT.size_gib)
@@ -312,14 +312,14 @@ def foreign(stage: Stage) -> Iterator[Foreign]:
     other.delete_volume(found)
 
 
-def assert_no_byte(stage: Stage, home: Namespace, status: Object, reason: str) -> None:
+def assert_no_byte(stage: RealServices, home: Namespace, status: Object, reason: str) -> None:
     """No Job has started, and the bank has no data."""
     assert (status["outcome"]["reason"], status.get("transferAttempt", 0)) == (reason, 0), status["outcome"]
     [bank] = home.items("bank")
     assert [key for key in Bucket(stage.environment).keys(bank["spec"]["s3"]["prefix"]) if "chunks/" in key] == []
 
 
-def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: Stage, site: Site, foreign: Foreign) -> None:
+def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign) -> None:
     home, source = furnished(site, "own-keystone"), {"volumeID": foreign.volume_id}
     with LyingCloud(*foreign) as cloud:
         home.secret("openstack", {"clouds.yaml": cloud.as_whole_cloud()})
@@ -332,7 +332,7 @@ def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: Stage, site: Site
     assert done["progress"]["bytesStored"] < MIB, "it has only the few bytes that its own Glance has sent"
 
 
-def test_a_namespace_with_its_own_cinder_gets_no_byte(stage: Stage, site: Site, foreign: Foreign) -> None:
+def test_a_namespace_with_its_own_cinder_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign) -> None:
     home = furnished(site, "own-cinder")
     with LyingCloud(*foreign, site.cloud.connection.current_project_id) as cloud:
         home.secret("openstack", {"clouds.yaml": cloud.as_override(site.cloud.entry)})
@@ -353,7 +353,7 @@ def forged_statuses(foreign: Foreign) -> dict[str, Object]:
     }
 
 
-def test_an_edited_status_gets_no_byte(stage: Stage, site: Site, foreign: Foreign, volume_id: str) -> None:
+def test_an_edited_status_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign, volume_id: str) -> None:
     """The spec names the namespace's own volume, so a backup that ignored the status would end differently."""
     home = furnished(site, "edited")
     with LyingCloud(*foreign) as cloud:
@@ -369,7 +369,7 @@ def test_an_edited_status_gets_no_byte(stage: Stage, site: Site, foreign: Foreig
             assert_no_byte(stage, home, history(home, "vbk", name, "Failed")[-1], reason)
 
 
-def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: Stage, site: Site) -> None:
+def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: RealServices, site: RealSite) -> None:
     script = "cinderbank doctor --ceph -o json; test $? = 1"
     said = site.namespace(OPERATOR_NAMESPACE).run("exec", DEPLOYMENT, "--", "sh", "-c", script)
     findings = json.loads(said)["findings"]
@@ -386,8 +386,11 @@ def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: Stage, site: S
     assert [key in said for key in keys] == [False, False]
 
 
-def test_the_cli_without_a_cluster(stage: Stage, gate: Gate, tmp_path: Path) -> None:
-    sh, options = Shell(tmp_path, stage, gate), f"--ceph-conf ceph.conf --ceph-pool {ceph.pool('a')} --ceph-keyring"
+def test_the_cli_without_a_cluster(stage: RealServices, gate: Gate, tmp_path: Path) -> None:
+    sh, options = (
+        LocalShell(tmp_path, stage, gate),
+        f"--ceph-conf ceph.conf --ceph-pool {ceph.pool('a')} --ceph-keyring",
+    )
     write_client_files(sh.a, tmp_path)
     first = sh.status(f"{sh.backup} {options} read.keyring")
     change_one_chunk(sh.a, sh.volume_id, 1)
@@ -404,7 +407,7 @@ def test_the_cli_without_a_cluster(stage: Stage, gate: Gate, tmp_path: Path) -> 
     sh.a.cloud.delete_volume(sh.volume_id)
 
 
-def test_the_how_to_page(stage: Stage, site: Site, volume_id: str, tmp_path: Path) -> None:
+def test_the_how_to_page(stage: RealServices, site: RealSite, volume_id: str, tmp_path: Path) -> None:
     """Only the pools and the cloud are replaced. This test is the last one, because it changes the chart's values."""
     system, (create_keys, configure) = site.namespace(OPERATOR_NAMESPACE), blocks("docs/ceph.md")
     [values] = map(yaml.safe_load, blocks("docs/ceph.md", "yaml"))

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.mappings import deep_merge
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
 from tests.fixtures import runbook
 from tests.fixtures.cloud import MIB, until
@@ -62,7 +62,9 @@ def finish_initdb(home: Namespace) -> None:
     home.wait("pod", "pg-1", bool, seconds=LIMIT_SECONDS)
 
 
-def test_the_controller_adopts_the_restored_database(a: Running, b: Running, scene: Scene, tmp_path: Path) -> None:
+def test_the_controller_adopts_the_restored_database(
+    a: Running, b: Running, scene: SiteNamespaces, tmp_path: Path
+) -> None:
     lost, home = scene.at_a, scene.at_b
     with ExitStack() as stack:
         for site, each in ((a.site, lost), (b.site, home)):

@@ -18,7 +18,7 @@ from tests.fixtures.cluster_bank import CHECK, CREATE, User, administrator, limi
 from tests.fixtures.docs import blocks
 from tests.fixtures.locked_bucket import LockedBucket
 from tests.fixtures.namespace import GROUP, condition
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
 
@@ -29,8 +29,8 @@ HELD_FOR_EVER = "example.org/never"
 
 
 @dataclass(frozen=True)
-class Installation:
-    site: Site
+class ClusterBankInstallation:
+    site: RealSite
     admin: User
     offsite_bucket: str
     names: dict[str, str]
@@ -88,7 +88,7 @@ def installation(stage, shared_nodes, tmp_path_factory):
             copy_to_offsite(admin, offsite_bucket)
             for name in running:
                 admin.runs(f"kubectl -n {name} wait bank/cluster --for=condition=Copied --timeout=10m")
-            yield Installation(site, admin, offsite_bucket, names, written)
+            yield ClusterBankInstallation(site, admin, offsite_bucket, names, written)
         finally:
             print(admin.home.run("get", "cbank,bank,vbp,vbk,vrs,pvc,pv", "--all-namespaces", "-o", "wide"))
             admin.home.run("delete", "cbank", "before", "offsite", "--ignore-not-found", "--wait=false")

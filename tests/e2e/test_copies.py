@@ -9,10 +9,10 @@ import pytest
 from minio.deleteobjects import DeleteObject
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import Object, condition
-from tests.fixtures.site import Stage, backup, restore
+from tests.fixtures.site import RealServices, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.timeout(2400)
 class Banks:
     """At site A: `first` in a bucket of its own, `main` (which site B has too), `vault` with a key."""
 
-    scene: Scene
+    scene: SiteNamespaces
     bucket: str
     first: Object
     vault: Object
@@ -41,7 +41,7 @@ class Banks:
 
 
 @pytest.fixture(scope="module")
-def banks(stage: Stage, a: Running, b: Running) -> Iterator[Banks]:
+def banks(stage: RealServices, a: Running, b: Running) -> Iterator[Banks]:
     scene = make_scene(stage, a, b, "copies")
     bucket = f"first-{os.urandom(6).hex()}"
     first = a.site.bank("first", prefix="backups", bucket=bucket)

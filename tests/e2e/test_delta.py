@@ -40,7 +40,7 @@ def digest_of_two_gib():
     return digest.hexdigest()
 
 
-class BackedUp:
+class BackedUpVolume:
     """A volume with a backup. After each restore, the new volume takes its place, and the old one is deleted."""
 
     def __init__(self, stage, path, folder, at_end):
@@ -95,7 +95,7 @@ def data(request, stage, tmp_path_factory):
     if request.param != "Ceph":
         request.getfixturevalue("nodes")
     with ExitStack() as at_end:
-        yield BackedUp(stage, request.param, tmp_path_factory.mktemp("delta"), at_end)
+        yield BackedUpVolume(stage, request.param, tmp_path_factory.mktemp("delta"), at_end)
 
 
 def test_changes_data_in_a_hole_and_properties_of_the_old_volume_are_gone(data):

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.e2e.test_delta import CONTENT, DATA_OFFSETS, HOLE_OFFSET, LIMIT_SECONDS, BackedUp
+from tests.e2e.test_delta import CONTENT, DATA_OFFSETS, HOLE_OFFSET, LIMIT_SECONDS, BackedUpVolume
 from tests.e2e.test_old_cloud import delete, sites  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, gone_from_cinder
 from tests.e2e.test_refusals import quota
@@ -39,7 +39,7 @@ def data(stage, tmp_path):
     site.allow_replacing_claims()
     others = {each.id for each in cinder.volumes()}
     with ExitStack() as at_end:
-        yield BackedUp(stage, "Ceph", tmp_path, at_end)
+        yield BackedUpVolume(stage, "Ceph", tmp_path, at_end)
     for volume in sorted(cinder.volumes(), key=lambda each: each.created_at):
         if volume.id in others:
             continue

@@ -14,7 +14,7 @@ import yaml
 from cinderbank.errors import Permanent
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.runs.intents import UNFINISHED
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_encrypted import PIECES, Keys, encrypted_bank, written_volume
 from tests.e2e.test_pvc_lifecycle import nodes, running  # noqa: F401  `nodes` is a fixture
 from tests.environment import node
@@ -24,7 +24,7 @@ from tests.fixtures.cloud import Content
 from tests.fixtures.disk_images import FORMATS, head
 from tests.fixtures.gate import Gate, Hold
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, condition, phase_of
-from tests.fixtures.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, Stage, backup, restore
+from tests.fixtures.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, RealServices, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -33,12 +33,12 @@ CONTENT = Content(size_gib=1, used_mib=40)
 
 
 @pytest.fixture(scope="module")
-def a(stage: Stage, nodes: None) -> Iterator[Running]:  # noqa: F811
+def a(stage: RealServices, nodes: None) -> Iterator[Running]:  # noqa: F811
     yield from running(stage, "a")
 
 
 @pytest.fixture(scope="module")
-def b(stage: Stage, nodes: None) -> Iterator[Running]:  # noqa: F811
+def b(stage: RealServices, nodes: None) -> Iterator[Running]:  # noqa: F811
     yield from running(stage, "b")
 
 
@@ -79,7 +79,7 @@ def assert_same(origin: Running, volume_id: str, target: Running, restored: Any,
     target.site.cloud.delete_volume(volume.id)
 
 
-def test_from_ceph_to_nfs_and_back(scene: Scene, a: Running, b: Running, source: Any) -> None:
+def test_from_ceph_to_nfs_and_back(scene: SiteNamespaces, a: Running, b: Running, source: Any) -> None:
     first = ended(scene.at_a, backup("glance", source=source, transport="Glance"))
     done = ended(scene.at_a, backup("device", source=source, transport="Device"))
     assert (done["transport"], done["contentHash"]) == ("Device", first["contentHash"])
@@ -93,7 +93,9 @@ def test_from_ceph_to_nfs_and_back(scene: Scene, a: Running, b: Running, source:
     assert ended(scene.at_a, drill)["outcome"]["reason"] == "Verified"
 
 
-def test_auto_attaches_a_volume_that_it_knows_to_be_nearly_empty(scene: Scene, a: Running, source: Any) -> None:
+def test_auto_attaches_a_volume_that_it_knows_to_be_nearly_empty(
+    scene: SiteNamespaces, a: Running, source: Any
+) -> None:
     first, second = (ended(scene.at_a, backup(name, source=source)) for name in ("first", "second"))
     assert (first["transport"], second["transport"]) == ("Device", "Device")
     assert (second["contentHash"], second["progress"]["bytesStored"]) == (first["contentHash"], 0)
@@ -102,7 +104,7 @@ def test_auto_attaches_a_volume_that_it_knows_to_be_nearly_empty(scene: Scene, a
     assert_same(a, source["volumeID"], a, restored)
 
 
-def test_contents_that_look_like_disk_images(scene: Scene, a: Running, b: Running) -> None:
+def test_contents_that_look_like_disk_images(scene: SiteNamespaces, a: Running, b: Running) -> None:
     ids = {name: a.site.make_volume(name, Content(1, 2, head=head(name))) for name in FORMATS}
     backups = {name: backup(name, source={"volumeID": ids[name]}) for name in FORMATS}
     scene.at_a.apply(*backups.values())
@@ -115,7 +117,7 @@ def test_contents_that_look_like_disk_images(scene: Scene, a: Running, b: Runnin
         a.site.cloud.delete_volume(ids[name])
 
 
-def test_nothing_is_stored_of_a_volume_that_the_nfs_driver_unpacks(scene: Scene, b: Running) -> None:
+def test_nothing_is_stored_of_a_volume_that_the_nfs_driver_unpacks(scene: SiteNamespaces, b: Running) -> None:
     """It does so when it creates the temporary volume from the snapshot, so a device cannot help."""
     volume_id = b.site.make_volume("nested", Content(1, 0, head=head("qcow2")))
     failed = ended(scene.at_b, backup("nested", source={"volumeID": volume_id}), "Failed")
@@ -123,7 +125,7 @@ def test_nothing_is_stored_of_a_volume_that_the_nfs_driver_unpacks(scene: Scene,
     b.site.cloud.delete_volume(volume_id)
 
 
-def test_a_volume_of_another_project(stage: Stage, scene: Scene, a: Running) -> None:
+def test_a_volume_of_another_project(stage: RealServices, scene: SiteNamespaces, a: Running) -> None:
     other, here = stage.cloud("a-gamma"), scene.at_a
     clouds = {"openstack": other.entry, "nodes": a.site.cloud.entry}
     here.secret("openstack", {"clouds.yaml": yaml.safe_dump({"clouds": clouds})})
@@ -140,7 +142,7 @@ def test_a_volume_of_another_project(stage: Stage, scene: Scene, a: Running) -> 
         other.delete_volume(each)
 
 
-def test_an_encrypted_volume(stage: Stage, scene: Scene, a: Running, b: Running) -> None:
+def test_an_encrypted_volume(stage: RealServices, scene: SiteNamespaces, a: Running, b: Running) -> None:
     up(only=("barbican",))
     volume_id, key = written_volume(a.site, stage)
     refused = ended(scene.at_a, backup("plain", source={"volumeID": volume_id}), "Failed")["outcome"]
@@ -223,7 +225,7 @@ def test_a_standby_of_an_encrypted_volume(stage, scene, a, b):
         a.site.cloud.delete_volume(each)
 
 
-def test_the_operator_is_killed_after_each_step(scene: Scene, a: Running, source: Any) -> None:
+def test_the_operator_is_killed_after_each_step(scene: SiteNamespaces, a: Running, source: Any) -> None:
     def with_kills(body: Object) -> Any:
         name, kills = body["metadata"]["name"], 0
         step = re.compile(rf" INFO .*namespace={scene.at_a.name} name={name} .*step=")
@@ -248,7 +250,7 @@ def test_the_operator_is_killed_after_each_step(scene: Scene, a: Running, source
 
 
 @pytest.mark.parametrize("victim", ["job", "node", "object"])
-def test_a_kill_during_the_transfer(victim: str, scene: Scene, a: Running, source: Any, gate: Gate) -> None:
+def test_a_kill_during_the_transfer(victim: str, scene: SiteNamespaces, a: Running, source: Any, gate: Gate) -> None:
     here, system = scene.at_a, a.site.namespace(OPERATOR_NAMESPACE)
     here.apply(a.site.bank("gated", prefix=f"{scene.prefix}-gated", endpoint=gate.url))
 
@@ -313,7 +315,7 @@ def broken(a: Running, how: str) -> Iterator[None]:
     ],
 )
 def test_auto_continues_through_glance(
-    how: str, reason: str, words: str, scene: Scene, a: Running, source: Any
+    how: str, reason: str, words: str, scene: SiteNamespaces, a: Running, source: Any
 ) -> None:
     timeouts = {"attach": "10s" if how == "slots" else "5m"}
     with broken(a, how):
@@ -324,7 +326,7 @@ def test_auto_continues_through_glance(
     assert_same(a, source["volumeID"], a, restored, "Qcow2")
 
 
-def test_a_project_without_nova(stage: Stage, scene: Scene, a: Running, source: Any) -> None:
+def test_a_project_without_nova(stage: RealServices, scene: SiteNamespaces, a: Running, source: Any) -> None:
     keystone = stage.cloud("a-admin").connection.identity
     [compute] = keystone.services(type="compute")
     keystone.update_service(compute, is_enabled=False)

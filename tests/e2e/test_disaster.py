@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures import runbook
 from tests.fixtures.cloud import Content
 from tests.fixtures.docs import bank_variables, cli_program, prepared, shell
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import Stage, backup
+from tests.fixtures.site import RealServices, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
@@ -34,7 +34,7 @@ class Lost:
 
 
 @pytest.fixture
-def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
+def lost(stage: RealServices, a: Running, b: Running, scene: SiteNamespaces) -> Iterator[Lost]:
     """Volumes with a backup each; then nothing of site A answers any more.
 
     Site B has a volume of its own in the same bank, which did not burn.
@@ -64,7 +64,9 @@ def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
     b.site.cloud.delete_volume(unharmed)
 
 
-def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lost, tmp_path: Path) -> None:
+def test_the_runbook_as_written(
+    stage: RealServices, b: Running, scene: SiteNamespaces, lost: Lost, tmp_path: Path
+) -> None:
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")
     folder = prepared(tmp_path, b.site)

@@ -8,10 +8,10 @@ from itertools import count
 import pytest
 
 from cinderbank.runs.intents import drill_image_name, drill_volume_name
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import GIB, Cloud, Content, until
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
-from tests.fixtures.site import CREDENTIALS, Stage, restore
+from tests.fixtures.site import CREDENTIALS, RealServices, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -23,8 +23,8 @@ ATTEMPTS = 8
 
 
 @dataclass
-class Banked:
-    scene: Scene
+class DrillSource:
+    scene: SiteNamespaces
     home: Namespace
     backup: Object
 
@@ -49,7 +49,7 @@ def policy(volume_id: str) -> Object:
 
 
 @pytest.fixture(scope="module")
-def banked(stage: Stage, a: Running, b: Running) -> Iterator[Banked]:
+def banked(stage: RealServices, a: Running, b: Running) -> Iterator[DrillSource]:
     scene = make_scene(stage, a, b, "drill")
     volume_id = a.site.make_volume("drilled", Content(size_gib=1, used_mib=32, seed=81))
     home = scene.at_a
@@ -58,12 +58,12 @@ def banked(stage: Stage, a: Running, b: Running) -> Iterator[Banked]:
     said = json.loads(home.run("get", "vbk", "-l", "cinderbank.io/policy=drilled", "-o", "json"))
     [child] = said["items"]
     done = home.wait_phase("vbk", child["metadata"]["name"], "Completed", seconds=900)
-    yield Banked(scene, home, done)
+    yield DrillSource(scene, home, done)
     home.delete("vbp", "drilled")
     a.site.cloud.delete_volume(volume_id)
 
 
-def test_a_backup_of_a_policy_is_drilled_and_verified(banked: Banked, a: Running) -> None:
+def test_a_backup_of_a_policy_is_drilled_and_verified(banked: DrillSource, a: Running) -> None:
     home, name = banked.home, banked.backup["metadata"]["name"]
     drill = home.wait_phase("vrs", f"{name}-drill", "Completed", seconds=900)
     assert condition(drill, "Verified")["reason"] == "RestoreDrill"
@@ -76,7 +76,7 @@ def test_a_backup_of_a_policy_is_drilled_and_verified(banked: Banked, a: Running
 
 
 @pytest.mark.nightly
-def test_one_changed_byte_of_the_scratch_volume_is_found(banked: Banked, stage: Stage, a: Running) -> None:
+def test_one_changed_byte_of_the_scratch_volume_is_found(banked: DrillSource, stage: RealServices, a: Running) -> None:
     """Changed past Cinder, while the operator is dead: between the restore and the reading back."""
     home, backup_id = banked.home, banked.backup["status"]["backupID"]
     for number in count(1):

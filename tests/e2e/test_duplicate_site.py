@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import until
 from tests.fixtures.gate import LIMIT_SECONDS
 from tests.fixtures.namespace import condition
@@ -10,7 +10,7 @@ from tests.fixtures.namespace import condition
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 
-def test_a_site_name_that_two_clusters_have_is_told_in_both(scene: Scene, a: Running, b: Running) -> None:
+def test_a_site_name_that_two_clusters_have_is_told_in_both(scene: SiteNamespaces, a: Running, b: Running) -> None:
     ends = ((a, scene.at_a), (b, scene.at_b))
     for running, namespace in ends:
         twin = running.site.bank("twin", prefix=scene.prefix)

@@ -6,19 +6,19 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_refusals import nothing_is_left, stalled
 from tests.environment.up import up
 from tests.fixtures import luks
 from tests.fixtures.cloud import Cloud, until
-from tests.fixtures.site import Site, Stage, backup, restore
+from tests.fixtures.site import RealServices, RealSite, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 PIECES = luks.Pieces({0: 0xA5, 5 << 20: 0x3C, 700 << 20: 0x5A, 1023 << 20: 0x77})
 
 
 @pytest.fixture(scope="module", autouse=True)
-def barbican(stage: Stage, a: Running, b: Running) -> None:
+def barbican(stage: RealServices, a: Running, b: Running) -> None:
     up(only=("barbican",))
 
 
@@ -44,7 +44,7 @@ class Keys:
         return bytes(answer.content)
 
 
-def encrypted_bank(scene: Scene, a: Running, b: Running) -> None:
+def encrypted_bank(scene: SiteNamespaces, a: Running, b: Running) -> None:
     key = base64.b64encode(os.urandom(32)).decode()
     for running, namespace in ((a, scene.at_a), (b, scene.at_b)):
         namespace.secret("bank-keys", {"current": key})
@@ -53,7 +53,7 @@ def encrypted_bank(scene: Scene, a: Running, b: Running) -> None:
         namespace.apply(bank)
 
 
-def written_volume(site: Site, stage: Stage) -> tuple[str, bytes]:
+def written_volume(site: RealSite, stage: RealServices) -> tuple[str, bytes]:
     """A blank encrypted volume with PIECES in it, and its key."""
     volume_id = site.cloud.make_blank_volume("secret", 1, volume_type="luks")
     payload = Keys(site.cloud).payload_of(volume_id)
@@ -63,7 +63,7 @@ def written_volume(site: Site, stage: Stage) -> tuple[str, bytes]:
     return volume_id, payload
 
 
-def test_the_key_comes_back_at_another_site(scene: Scene, a: Running, b: Running, stage: Stage) -> None:
+def test_the_key_comes_back_at_another_site(scene: SiteNamespaces, a: Running, b: Running, stage: RealServices) -> None:
     encrypted_bank(scene, a, b)
     at_a, at_b = Keys(a.site.cloud), Keys(b.site.cloud)
     before_a, before_b = at_a.ids(), at_b.ids()
@@ -103,12 +103,12 @@ def test_the_key_comes_back_at_another_site(scene: Scene, a: Running, b: Running
     until(lambda: at_b.ids() == before_b, 240, "the key to go with its volume")
 
 
-def _told(scene: Scene) -> list[str]:
+def _told(scene: SiteNamespaces) -> list[str]:
     kinds = "vbk,vrs,events.events.k8s.io"
     return [each.run("get", kinds, "-o", "json") for each in (scene.at_a, scene.at_b)]
 
 
-def test_refused_unless_asked_for(scene: Scene, a: Running) -> None:
+def test_refused_unless_asked_for(scene: SiteNamespaces, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("secret", 1, volume_type="luks")
     assert a.site.cloud.volume(volume_id).is_encrypted
     keys = Keys(a.site.cloud).ids()

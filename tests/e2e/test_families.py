@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.e2e.test_delta import DATA_OFFSETS, LIMIT_SECONDS, BackedUp
+from tests.e2e.test_delta import DATA_OFFSETS, LIMIT_SECONDS, BackedUpVolume
 from tests.fixtures.cloud import MIB
 from tests.fixtures.site import backup
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster
 @pytest.fixture
 def data(stage, tmp_path):
     with ExitStack() as at_end:
-        yield BackedUp(stage, "Ceph", tmp_path, at_end)
+        yield BackedUpVolume(stage, "Ceph", tmp_path, at_end)
 
 
 def back_up(data, name):

@@ -28,7 +28,7 @@ from tests.fixtures.cluster_bank import SELECTOR_KEY, User
 from tests.fixtures.docs import blocks
 from tests.fixtures.flux import KUSTOMIZATION, Flux, controller
 from tests.fixtures.namespace import GROUP, Namespace, condition, phase_of, secret
-from tests.fixtures.site import OPERATOR_NAMESPACE, Site
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 from tests.gitops.flux import FILE as HEALTH_CHECKS
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
@@ -71,7 +71,7 @@ def bank_directory(site, namespace):
 
 @dataclass
 class ManagedSite:
-    site: Site
+    site: RealSite
     admin: User
     flux: Flux
     home: Namespace

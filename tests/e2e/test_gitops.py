@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.site import backup
@@ -22,7 +22,7 @@ def written_by_us(namespace: Namespace, name: str) -> set[str]:
     return {part for fields in ours for part in {**fields, **fields.get("f:metadata", {})}}
 
 
-def test_pruning_takes_data_from_the_bank_only_if_it_is_asked_for(scene: Scene, a: Running) -> None:
+def test_pruning_takes_data_from_the_bank_only_if_it_is_asked_for(scene: SiteNamespaces, a: Running) -> None:
     home = scene.at_a
     volume_id = a.site.make_volume("pruned", Content(size_gib=1, used_mib=8))
     source = {"volumeID": volume_id}

@@ -15,7 +15,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.databases import Database, allow_hooks, database, sample_hooks
 from tests.fixtures.devices import nodes
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
-from tests.fixtures.site import OPERATOR_NAMESPACE, Stage, backup
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealServices, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 
@@ -30,7 +30,7 @@ PAUSE = {
 
 
 @pytest.fixture(scope="module")
-def volumes(stage: Stage, a: Running) -> Iterator[list[str]]:
+def volumes(stage: RealServices, a: Running) -> Iterator[list[str]]:
     a.site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
     found = [a.site.cloud.make_blank_volume(f"hooks-{number}", 1) for number in range(3)]
     with nodes(stage):
@@ -83,7 +83,7 @@ def failure(home: Namespace, name: str) -> str:
 
 
 def test_postgresql_under_load_and_an_operator_that_is_killed_in_the_freeze(
-    stage: Stage, a: Running, home: Namespace, volumes: list[str], disk: Path
+    stage: RealServices, a: Running, home: Namespace, volumes: list[str], disk: Path
 ) -> None:
     allow_hooks(home)
     run = policy(volumes[0], "now")
@@ -109,7 +109,7 @@ def test_postgresql_under_load_and_an_operator_that_is_killed_in_the_freeze(
 
 
 def test_the_pod_thaws_without_the_operator(
-    stage: Stage, a: Running, home: Namespace, volumes: list[str], disk: Path
+    stage: RealServices, a: Running, home: Namespace, volumes: list[str], disk: Path
 ) -> None:
     with database(stage.rig, home, "postgresql", disk) as db:
         start(home, "no-right", volumes[0], *sample_hooks("fsfreeze"))
@@ -130,7 +130,9 @@ def test_the_pod_thaws_without_the_operator(
 
 
 @pytest.mark.parametrize("kind", ["mysql", "mariadb"])
-def test_a_database_holds_its_lock(stage: Stage, home: Namespace, volumes: list[str], disk: Path, kind: str) -> None:
+def test_a_database_holds_its_lock(
+    stage: RealServices, home: Namespace, volumes: list[str], disk: Path, kind: str
+) -> None:
     allow_hooks(home)
     write = "SET lock_wait_timeout = 1; INSERT INTO orders VALUES (1)"
     with database(stage.rig, home, kind, disk) as db:

@@ -21,7 +21,7 @@ from tests.fixtures.docs import bank_variables, blocks, cli_program, prepared, s
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.namespace import Namespace, Object, condition
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import OPERATOR_NAMESPACE, Site, Stage, backup, restore
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealServices, RealSite, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -35,7 +35,7 @@ STORED_BEFORE = 20
 
 
 @pytest.fixture(scope="module")
-def image(stage: Stage, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+def image(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The repository to which the image was pushed."""
     up(only=("node", "helm"))
     registry = node.registry(stage.rig)
@@ -49,17 +49,17 @@ def image(stage: Stage, tmp_path_factory: pytest.TempPathFactory) -> Iterator[st
 
 
 @pytest.fixture(scope="module")
-def volume_id(stage: Stage) -> Iterator[str]:
+def volume_id(stage: RealServices) -> Iterator[str]:
     site = stage.site("a")
     found = site.make_volume("in-cluster", CONTENT)
     yield found
     site.cloud.delete_volume(found)
 
 
-class User:
+class NewUser:
     """Has an empty cluster, a volume, and a folder with the credentials and the edited samples."""
 
-    def __init__(self, site: Site, folder: Path, image: str, volume_id: str) -> None:
+    def __init__(self, site: RealSite, folder: Path, image: str, volume_id: str) -> None:
         node.remove(site.stage.rig)
         up(only=("node",))
         self.site, self.image, self.volume_id = site, image, volume_id
@@ -127,11 +127,11 @@ def only_name(home: Namespace, kind: str) -> str:
     return str(name)
 
 
-def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_readme(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
     """test_installed.py runs the first two blocks, which install the CLI, and test_cluster_bank.py those for PVCs."""
     push, _cluster_bank, _team, *quick_start = blocks("README.md")[2:]
     assert push == PUSH  # the fixture `image` has run it
-    user = User(stage.site("a"), tmp_path, image, volume_id)
+    user = NewUser(stage.site("a"), tmp_path, image, volume_id)
     with_openrc(tmp_path)
     user.runs("".join(quick_start), **bank_variables(user.site, user.prefix))
     name = only_name(user.own, "vbk")
@@ -145,11 +145,11 @@ def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) ->
     assert user.own.get("vbk", name) is not None
 
 
-def test_the_tutorial(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_tutorial(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
     """Site B has no node: test_commands.py runs its block."""
     command, push, *steps, _, deletion = blocks("docs/tutorial.md")
     assert push == PUSH  # the fixture `image` has run it
-    user = User(stage.site("a"), tmp_path, image, volume_id)
+    user = NewUser(stage.site("a"), tmp_path, image, volume_id)
     shutil.copytree(ROOT / "operator", tmp_path / "operator")
     for name in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, tmp_path)
@@ -164,8 +164,8 @@ def test_the_tutorial(stage: Stage, tmp_path: Path, image: str, volume_id: str) 
     user.site.cloud.delete_volume(restored)
 
 
-def test_getting_started(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
-    user = User(stage.site("a"), tmp_path, image, volume_id)
+def test_getting_started(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
+    user = NewUser(stage.site("a"), tmp_path, image, volume_id)
     user.runs(WITH_KUBECTL, READY, SECRETS, BANK, BACKUP, POLICY)
     user.runs(RESTORE, BACKUP_ID=user.completed("vbk", "db")["backupID"])
     user.compares("db")
@@ -176,7 +176,7 @@ def test_getting_started(stage: Stage, tmp_path: Path, image: str, volume_id: st
     assert user.own.get("vbk", "db") is not None
 
 
-def back_up_a_pvc(user: User, pvc: Object) -> None:
+def back_up_a_pvc(user: NewUser, pvc: Object) -> None:
     """Bind the PVC to the user's volume, and back it up. The namespace is named after the prefix of the bank."""
     user.runs(f"{WITH_HELM.rstrip()} --set persistentVolumes=true", READY)
     home = user.site.namespace(user.prefix)
@@ -190,14 +190,14 @@ def back_up_a_pvc(user: User, pvc: Object) -> None:
     home.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS)
 
 
-def test_the_runbook(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_runbook(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
     """An empty cluster replaces the lost one. test_disaster.py runs the block for sites without PVCs, in another cloud."""
     pvc = claim("data", storage_class="")
     pvc["metadata"]["labels"] = {"app": "db"}
-    lost = User(stage.site("a"), tmp_path / "lost", image, volume_id)
+    lost = NewUser(stage.site("a"), tmp_path / "lost", image, volume_id)
     back_up_a_pvc(lost, pvc)
 
-    user = User(stage.site("a"), tmp_path / "new", image, volume_id)
+    user = NewUser(stage.site("a"), tmp_path / "new", image, volume_id)
     home = user.site.namespace(lost.prefix)
     variables = bank_variables(user.site, lost.prefix) | {
         "NAMESPACE": home.name,
@@ -219,54 +219,54 @@ def test_the_runbook(stage: Stage, tmp_path: Path, image: str, volume_id: str) -
 
 
 @pytest.fixture(scope="module")
-def user(stage: Stage, tmp_path_factory: pytest.TempPathFactory, image: str, volume_id: str) -> User:
+def user(stage: RealServices, tmp_path_factory: pytest.TempPathFactory, image: str, volume_id: str) -> NewUser:
     """With two replicas of the operator."""
-    found = User(stage.site("a"), tmp_path_factory.mktemp("user"), image, volume_id)
+    found = NewUser(stage.site("a"), tmp_path_factory.mktemp("user"), image, volume_id)
     found.runs(WITH_HELM, READY, SECRETS)
     upgrade(found, "replicas=2")
     return found
 
 
-def upgrade(user: User, value: str = "settings.CINDERBANK_MAX_CONCURRENT_TRANSFERS=4") -> None:
+def upgrade(user: NewUser, value: str = "settings.CINDERBANK_MAX_CONCURRENT_TRANSFERS=4") -> None:
     user.runs(f"helm upgrade cinderbank deploy/chart -n cinderbank-system --reuse-values --set {value}", READY)
 
 
-def kill_operator(user: User) -> None:
+def kill_operator(user: NewUser) -> None:
     holder = user.holder()
     node.kill(user.leader()["uid"])
     until(lambda: user.holder() not in ("", holder), LIMIT_SECONDS, "another leader")
 
 
-def delete_operator_pod(user: User) -> None:
+def delete_operator_pod(user: NewUser) -> None:
     holder = user.holder()
     user.system.run("delete", "pod", user.leader()["name"], "--force", "--grace-period=0")
     until(lambda: user.holder() not in ("", holder), LIMIT_SECONDS, "another leader")
 
 
-def kill_kubelet(user: User) -> None:
+def kill_kubelet(user: NewUser) -> None:
     node.kill_daemon(user.site.stage.rig, "kubelet")
 
 
-def kill_containerd(user: User) -> None:
+def kill_containerd(user: NewUser) -> None:
     node.kill_daemon(user.site.stage.rig, "containerd")
 
 
-def kill_job(user: User) -> None:
+def kill_job(user: NewUser) -> None:
     node.kill(user.transfer()["uid"])
 
 
-def delete_job_pod(user: User) -> None:
+def delete_job_pod(user: NewUser) -> None:
     user.system.run("delete", "pod", user.transfer()["name"], "--now")
 
 
-def drain(user: User) -> None:
+def drain(user: NewUser) -> None:
     # This is the only node, so the PodDisruptionBudget would keep the last operator on it for ever.
     upgrade(user, "replicas=1")
     user.system.run("drain", node.ADDRESS, "--delete-emptydir-data", "--timeout=230s")
     user.system.run("uncordon", node.ADDRESS)
 
 
-def lose_the_node(user: User) -> None:
+def lose_the_node(user: NewUser) -> None:
     """kill -9 of kubelet and containerd, and of every container with them; then the node boots."""
     user.site.stage.rig.supervisor.kill(f"{user.site.cluster.name}.{node.NAME}")
     up(only=("node",))
@@ -276,7 +276,7 @@ JOB_SURVIVES = (kill_operator, delete_operator_pod, upgrade, kill_kubelet, kill_
 
 
 @pytest.mark.parametrize("fault", [*JOB_SURVIVES, kill_job, delete_job_pod, drain, lose_the_node])
-def test_a_backup_continues_after(user: User, gate: Gate, fault: Callable[[User], None]) -> None:
+def test_a_backup_continues_after(user: NewUser, gate: Gate, fault: Callable[[NewUser], None]) -> None:
     """A Job that still runs is not started again. One that was lost is, once."""
     name = fault.__name__.replace("_", "-")
     bank = user.site.bank(name, prefix=f"{user.prefix}/{name}", endpoint=gate.url)

@@ -4,16 +4,16 @@ import os
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.environment.openstack.volumes import nfs_file
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.namespace import GROUP, condition
-from tests.fixtures.site import Stage, backup, restore
+from tests.fixtures.site import RealServices, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
 
-def test_second_backup_of_a_volume(scene: Scene, a: Running, b: Running, stage: Stage) -> None:
+def test_second_backup_of_a_volume(scene: SiteNamespaces, a: Running, b: Running, stage: RealServices) -> None:
     """At site b, whose NFS files can be written as a server would."""
     content = Content(size_gib=1, used_mib=32, seed=11)
     volume_id = b.site.make_volume("grows", content)

@@ -12,7 +12,7 @@ import yaml
 from cinderbank.cli import main
 from tests.e2e.test_commands import NAME, here, volume_id  # noqa: F401
 from tests.environment import s3
-from tests.environment.openstack.rest import Cloud
+from tests.environment.openstack.rest import RestClient
 from tests.fixtures.locked_bucket import PREFIX, SITE, LockedBucket
 
 pytestmark = pytest.mark.nightly
@@ -91,7 +91,7 @@ def test_a_refusal_of_keystone_names_the_option(here, employee):  # noqa: F811
     trust |= {"impersonation": False, "roles": [{"name": "member"}]}
     name = employee.admin.identity("GET", f"/users/{employee.id}")["user"]["name"]
     project = employee.admin.identity("GET", f"/projects/{employee.project_id}")["project"]["name"]
-    own = Cloud(here.site.stage.rig.site(here.site.letter).auth_url, name, employee.password, project)
+    own = RestClient(here.site.stage.rig.site(here.site.letter).auth_url, name, employee.password, project)
     employee.logs_in(trust_id=own.identity("POST", "/OS-TRUST/trusts", {"trust": trust})["trust"]["id"])
     here.inits(code=66)
     assert "--store-password" in here.stderr and not employee.stored() and not employee.credentials()

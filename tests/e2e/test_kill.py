@@ -1,6 +1,6 @@
 """Kills the operator (kill -9) at several points of a backup and of a restore; both are completed.
 
-The proxy in front of the S3 server (stage/gate.py) holds back a certain request until the operator is dead, so each
+The proxy in front of the S3 server (fixtures/gate.py) holds back a certain request until the operator is dead, so each
 kill happens at an exact point.
 """
 
@@ -10,7 +10,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import Cloud, Content, is_ours, until
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.namespace import TERMINAL, Namespace, phase_of
@@ -80,7 +80,9 @@ def phase_in(namespace: Namespace, kind: str, name: str) -> Callable[[], str]:
     return lambda: phase_of(namespace.get(kind, name) or {})
 
 
-def test_backup_and_restore_go_on_after_kill_9(scene: Scene, a: Running, b: Running, gate: Gate, watch: Watch) -> None:
+def test_backup_and_restore_go_on_after_kill_9(
+    scene: SiteNamespaces, a: Running, b: Running, gate: Gate, watch: Watch
+) -> None:
     content = Content(size_gib=1, used_mib=128, seed=7)
     volume_id = a.site.make_volume("killed", content)
     scene.at_a.apply(a.site.bank("main", prefix=scene.prefix, endpoint=gate.url))

@@ -48,7 +48,7 @@ MAY_SYNC = "The sync may begin"
 
 
 @dataclass
-class Sites:
+class MoveSites:
     a: Teams
     b: Teams
     person: Person
@@ -85,7 +85,7 @@ def sites(stage, shared_nodes, bucket, tmp_path):  # noqa: F811
             people[letter] = Person(site, admin.home, tmp_path / f"person-{letter}")
         at_end.callback(teams["a"].start_operator)  # it must remove its finalizers
         people["b"].kubeconfig.write_text(kubeconfig_of(**people))
-        yield Sites(teams["a"], teams["b"], people["b"])
+        yield MoveSites(teams["a"], teams["b"], people["b"])
 
 
 def test_a_cluster_fails_over_moves_back_and_fails_over_again(sites):

@@ -18,7 +18,7 @@ from tests.fixtures.bank_shell import LIMIT_SECONDS, BankShell
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.operator_process import ROOT
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.timeout(2400)]
 
@@ -30,31 +30,31 @@ LONG = {"release_notes": "0123456789" * 30}
 
 
 @pytest.fixture(scope="module")
-def sites() -> Iterator[Stage]:
+def sites() -> Iterator[RealServices]:
     """All three, each with a project that has the default quota."""
     rig = required_rig()
     was_up = all(rig.supervisor.is_running(each.name) for each in zed.part().services(rig))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OS_CLIENT_CONFIG_FILE", "")  # a Stage sets it, and later tests need theirs again
+        patch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealServices sets it, and later tests need theirs again
         try:
             up(only=(zed.NAME,))
-            yield Stage(rig, own_project=f"old-cloud-{os.urandom(3).hex()}", letters=("a", "b", zed.LETTER))
+            yield RealServices(rig, own_project=f"old-cloud-{os.urandom(3).hex()}", letters=("a", "b", zed.LETTER))
         finally:
             if not was_up:
                 zed.stop(rig)
 
 
 @dataclass
-class Trip:
+class OldCloudTrip:
     """Two volumes on their way from `source` to `target`."""
 
-    source: Site
-    target: Site
+    source: RealSite
+    target: RealSite
     bank_file: Path
     ids: dict[str, str]
     """By their names."""
 
-    def run(self, verb: str, site: Site, *more: str) -> dict[str, dict[str, Any]]:
+    def run(self, verb: str, site: RealSite, *more: str) -> dict[str, dict[str, Any]]:
         """The status of each backup or restore, by the name of its volume."""
         words = [verb, *self.ids, "--bank", str(self.bank_file), "--os-cloud", site.letter, "-o", "json", *more]
         variables = {"XDG_STATE_HOME": str(self.bank_file.parent), "PYTHONPATH": str(ROOT / "operator")}
@@ -92,7 +92,7 @@ class Trip:
         assert all(key in restore["outcome"]["message"] for key in lost)
 
 
-def boot_volume(site: Site, folder: Path) -> str:
+def boot_volume(site: RealSite, folder: Path) -> str:
     raw, qcow2 = folder / "boot.raw", folder / "boot.qcow2"
     BOOT.write(raw)
     subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, qcow2], check=True)
@@ -101,24 +101,24 @@ def boot_volume(site: Site, folder: Path) -> str:
     return site.cloud.make_volume_of(image, "boot", BOOT.size_gib)
 
 
-def delete(site: Site, ids: list[str]) -> None:
+def delete(site: RealSite, ids: list[str]) -> None:
     for each in ids:
         site.cloud.delete_volume(each)
     until(lambda: not list(site.cloud.connection.block_storage.volumes()), 240, "the end of the volumes")
 
 
-def test_the_old_site_is_zed(sites: Stage) -> None:
+def test_the_old_site_is_zed(sites: RealServices) -> None:
     assert sites.site(zed.LETTER).cloud.connection.block_storage.get_endpoint_data().max_microversion == (3, 70)
 
 
 @pytest.mark.parametrize(("here", "there"), [(zed.LETTER, "b"), ("a", zed.LETTER)], ids=["from-zed", "to-zed"])
 def test_two_backups_in_a_row_are_restored_at_another_release(
-    sites: Stage, tmp_path: Path, here: str, there: str
+    sites: RealServices, tmp_path: Path, here: str, there: str
 ) -> None:
     source = sites.site(here)
     bank_file = BankShell(tmp_path, sites.environment, f"{sites.own_project}-{here}", f"site-{here}").file
     ids = {"data": source.make_volume("data", DATA), "boot": boot_volume(source, tmp_path)}
-    trip = Trip(source, sites.site(there), bank_file, ids)
+    trip = OldCloudTrip(source, sites.site(there), bank_file, ids)
     first = trip.there_and_compared()
 
     for volume_id in ids.values():

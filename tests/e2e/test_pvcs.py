@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.environment.csi import services
 from tests.environment.up import up
 from tests.fixtures.cloud import MIB, until
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
 from tests.fixtures.person import Person
-from tests.fixtures.site import CREDENTIALS, Site, Stage, backup, restore
+from tests.fixtures.site import CREDENTIALS, RealServices, RealSite, backup, restore
 from tests.fixtures.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
@@ -62,13 +62,13 @@ def bound(namespace: Namespace, name: str) -> Object:
     return volume
 
 
-def gone_from_cinder(site: Site, volume_id: str) -> None:
+def gone_from_cinder(site: RealSite, volume_id: str) -> None:
     cinder = site.cloud.connection.block_storage
     until(lambda: cinder.find_volume(volume_id, ignore_missing=True) is None, 240, f"end of {volume_id}")
 
 
 @pytest.fixture(scope="module")
-def driver(stage: Stage, a: Running, b: Running) -> Iterator[None]:
+def driver(stage: RealServices, a: Running, b: Running) -> Iterator[None]:
     added = [each.name for each in services(stage.rig) if not stage.rig.supervisor.is_running(each.name)]
     up(only=("csi",))
     for running in (a, b):
@@ -82,16 +82,16 @@ def driver(stage: Stage, a: Running, b: Running) -> Iterator[None]:
 
 
 @dataclass
-class Banked:
+class BackedUpPvc:
     """A backup of a claim of the driver's at site a."""
 
-    scene: Scene
+    scene: SiteNamespaces
     backup_id: str
     sha256: str
 
 
 @pytest.fixture(scope="module")
-def banked(stage: Stage, a: Running, b: Running, driver: None) -> Iterator[Banked]:
+def banked(stage: RealServices, a: Running, b: Running, driver: None) -> Iterator[BackedUpPvc]:
     scene = make_scene(stage, a, b, "claims")
     scene.at_a.apply(claim("data", "cinder"))
     made = bound(scene.at_a, "data")
@@ -114,7 +114,7 @@ def banked(stage: Stage, a: Running, b: Running, driver: None) -> Iterator[Banke
         "request": "1Gi",
         "reclaimPolicy": "Delete",
     }
-    yield Banked(scene, done["backupID"], a.site.volume_sha256(volume_id))
+    yield BackedUpPvc(scene, done["backupID"], a.site.volume_sha256(volume_id))
     scene.at_a.delete("pvc", "data")
     gone_from_cinder(a.site, volume_id)
 
@@ -187,7 +187,7 @@ def assert_that_a_neighbour_gets_nothing(other: Namespace, replaced: Object, kep
 
 
 def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
-    stage: Stage, banked: Banked, a: Running, b: Running, tmp_path: Path
+    stage: RealServices, banked: BackedUpPvc, a: Running, b: Running, tmp_path: Path
 ) -> None:
     """One test, so that its three restores run side by side."""
     here, other = banked.scene.at_a, a.namespace("neighbour")
@@ -253,7 +253,7 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
 
 
 @pytest.mark.nightly
-def test_a_claim_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: Banked, b: Running) -> None:
+def test_a_claim_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: BackedUpPvc, b: Running) -> None:
     """One claim that was there before, one that the restore makes, and both objects deleted with Delete."""
     there = banked.scene.at_b
     there.apply(claim("waiting", "by-hand"))

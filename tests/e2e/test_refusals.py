@@ -7,11 +7,11 @@ from contextlib import contextmanager
 import pytest
 import yaml
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import Content
 from tests.fixtures.gate import Gate, Hold
 from tests.fixtures.namespace import Namespace, Object, condition
-from tests.fixtures.site import Stage, backup
+from tests.fixtures.site import RealServices, backup
 
 pytestmark = pytest.mark.timeout(2400)
 NO_SUCH_ID = "11111111-2222-4333-8444-555555555555"
@@ -48,26 +48,26 @@ def retried(namespace: Namespace, name: str, reason: str, seconds: float = 900) 
     return str(found["status"]["lastError"]["message"])
 
 
-def nothing_is_left(scene: Scene, a: Running) -> None:
+def nothing_is_left(scene: SiteNamespaces, a: Running) -> None:
     assert a.site.cloud.temporaries() == []
     assert stored(scene) == []
 
 
-def stored(scene: Scene) -> list[str]:
+def stored(scene: SiteNamespaces) -> list[str]:
     """What a backup keeps in the bank; the bank's own mark and that of each who writes to it, tombs of what
     was given up and the scratch of a self-test under way are none."""
     others = re.compile("(second/)?bank.json|sites/[^/]+/(second/)?(tombs|rolls|probes|writers)/.*")
     return [key for key in scene.bucket.keys(scene.prefix) if not others.fullmatch(key)]
 
 
-def test_unknown_volume(scene: Scene, a: Running) -> None:
+def test_unknown_volume(scene: SiteNamespaces, a: Running) -> None:
     scene.at_a.apply(backup("unknown", source={"volumeID": NO_SUCH_ID}))
     assert NO_SUCH_ID in stalled(scene.at_a, "unknown", "VolumeNotFound")
     nothing_is_left(scene, a)
 
 
 @pytest.mark.nightly
-def test_ambiguous_name(scene: Scene, a: Running) -> None:
+def test_ambiguous_name(scene: SiteNamespaces, a: Running) -> None:
     ids = [a.site.cloud.make_blank_volume("twin", 1) for _ in range(2)]
     scene.at_a.apply(backup("twin", source={"volumeName": "twin"}))
     message = stalled(scene.at_a, "twin", "VolumeNameAmbiguous")
@@ -78,7 +78,7 @@ def test_ambiguous_name(scene: Scene, a: Running) -> None:
 
 
 @pytest.mark.nightly
-def test_wrong_credentials_then_mended(scene: Scene, a: Running) -> None:
+def test_wrong_credentials_then_mended(scene: SiteNamespaces, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("locked-out", 1)
     wrong = yaml.safe_load(a.site.cloud.clouds_yaml)
     wrong["clouds"]["openstack"]["auth"]["application_credential_secret"] = "not-the-secret"
@@ -95,7 +95,7 @@ def test_wrong_credentials_then_mended(scene: Scene, a: Running) -> None:
 
 
 @pytest.mark.nightly
-def test_bucket_missing(scene: Scene, a: Running) -> None:
+def test_bucket_missing(scene: SiteNamespaces, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("no-bucket", 1)
     scene.at_a.apply(a.site.bank("nowhere", prefix="x", bucket="no-such-bucket"))
     scene.at_a.apply(backup("no-bucket", source={"volumeID": volume_id}, bankRef={"name": "nowhere"}))
@@ -108,7 +108,7 @@ def test_bucket_missing(scene: Scene, a: Running) -> None:
 
 
 @pytest.mark.nightly
-def test_bank_unreachable(scene: Scene, a: Running) -> None:
+def test_bank_unreachable(scene: SiteNamespaces, a: Running) -> None:
     volume_id = a.site.cloud.make_blank_volume("far-bank", 1)
     scene.at_a.apply(a.site.bank("far", prefix="x", endpoint="http://127.0.0.1:9"))
     scene.at_a.apply(backup("far-bank", source={"volumeID": volume_id}, bankRef={"name": "far"}))
@@ -119,7 +119,7 @@ def test_bank_unreachable(scene: Scene, a: Running) -> None:
 
 
 @contextmanager
-def quota(stage: Stage, letter: str, project_id: str, **limits: int) -> Iterator[None]:
+def quota(stage: RealServices, letter: str, project_id: str, **limits: int) -> Iterator[None]:
     """The project's Cinder quota changed, and put back."""
     admin = stage.cloud(f"{letter}-admin").connection.block_storage
     before = admin.get(f"/os-quota-sets/{project_id}").json()["quota_set"]
@@ -132,7 +132,7 @@ def quota(stage: Stage, letter: str, project_id: str, **limits: int) -> Iterator
 
 
 @pytest.mark.nightly
-def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> None:
+def test_quota_exceeded_then_raised(scene: SiteNamespaces, a: Running, stage: RealServices) -> None:
     cloud = a.site.cloud
     volume_id = cloud.make_blank_volume("over-quota", 1)
     project_id = cloud.connection.current_project_id
@@ -147,7 +147,7 @@ def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> N
 
 @pytest.mark.alone
 @pytest.mark.nightly
-def test_larger_than_the_image_size_cap(scene: Scene, a: Running, stage: Stage) -> None:
+def test_larger_than_the_image_size_cap(scene: SiteNamespaces, a: Running, stage: RealServices) -> None:
     volume_id = a.site.cloud.make_blank_volume("too-large", 1)
     glance = stage.rig.site("a")
     glance.set_options("glance", {"DEFAULT": {"image_size_cap": str(64 << 20)}})
@@ -163,7 +163,7 @@ def test_larger_than_the_image_size_cap(scene: Scene, a: Running, stage: Stage) 
     a.site.cloud.delete_volume(volume_id)
 
 
-def test_cancel_cleans_up(scene: Scene, a: Running, gate: Gate) -> None:
+def test_cancel_cleans_up(scene: SiteNamespaces, a: Running, gate: Gate) -> None:
     volume_id = a.site.make_volume("canceled", Content(size_gib=1, used_mib=16))
     scene.at_a.apply(a.site.bank("main", prefix=scene.prefix, endpoint=gate.url))
     with gate.holding(Hold("PUT", "/chunks/", passing=5)) as hold:

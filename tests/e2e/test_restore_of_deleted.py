@@ -1,6 +1,6 @@
 """A backup is deleted at its site while another site restores it.
 
-The proxy in front of the S3 server (stage/gate.py) holds back the requests of site b until the deletion is complete.
+The proxy in front of the S3 server (fixtures/gate.py) holds back the requests of site b until the deletion is complete.
 """
 
 import re
@@ -8,20 +8,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.environment import s3 as rig_s3
 from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.cloud import Content
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.namespace import Object, condition, phase_of
-from tests.fixtures.site import Stage, backup, restore
+from tests.fixtures.site import RealServices, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 NAMES = ("unpinned", "early", "late")
 
 
-def reading_keys(stage: Stage, prefix: str) -> dict[str, str]:
+def reading_keys(stage: RealServices, prefix: str) -> dict[str, str]:
     """S3 keys that may read this bank and nothing else, as a Secret has them."""
     bucket = f"arn:aws:s3:::{stage.environment['S3_BUCKET']}"
     statements = [
@@ -44,7 +44,7 @@ def has_reason(found: Object, kind: str, reason: str) -> bool:
 
 @pytest.mark.skipif(rig_s3.chosen() != rig_s3.MINIO, reason="keys that may read only are MinIO's")
 def test_a_restore_ends_right_or_clearly_when_its_backup_is_deleted(
-    scene: Scene, a: Running, b: Running, stage: Stage, gate: Gate, tmp_path: Path
+    scene: SiteNamespaces, a: Running, b: Running, stage: RealServices, gate: Gate, tmp_path: Path
 ) -> None:
     volume_id = a.site.make_volume("going", Content(size_gib=1, used_mib=60, seed=31))
     shell = BankShell(tmp_path, stage.environment, scene.prefix, "site-a")

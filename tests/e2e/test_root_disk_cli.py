@@ -9,7 +9,7 @@ import pytest
 from cinderbank.lineage import root_disk_id
 from tests.e2e.test_root_disk import assert_completed, assert_exports
 from tests.e2e.test_root_disk_failures import check_failures, server, site  # noqa: F401
-from tests.e2e.test_without_kubernetes import Shell
+from tests.e2e.test_without_kubernetes import LocalShell
 from tests.environment.openstack.root_disks import Snapshot
 from tests.fixtures import releases
 from tests.fixtures.cloud import MIB, until
@@ -26,7 +26,7 @@ RELEASE = "d1297eaa"
 
 @pytest.fixture
 def sh(tmp_path, stage, gate):
-    return Shell(tmp_path, stage, gate)
+    return LocalShell(tmp_path, stage, gate)
 
 
 def command(pattern):

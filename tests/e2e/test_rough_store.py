@@ -25,14 +25,14 @@ import pytest
 from tests.bench import shell
 from tests.bench.disk_tools import CINDERBANK, Rclone, Restic, require_same
 from tests.bench.local_store import LocalStore, local_store
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.environment.paths import CLONE
 from tests.environment.s3 import BUCKET
 from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.gate import LIMIT_SECONDS, Fault, Gate
 from tests.fixtures.namespace import Namespace, condition
-from tests.fixtures.site import Site, Stage, backup, restore
+from tests.fixtures.site import RealServices, RealSite, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
@@ -148,10 +148,10 @@ class Commands:
         require_same(tool, self._disk)
 
 
-class Jobs:
+class GlanceTransfers:
     """Backups at site A and restores at site B, through Glance."""
 
-    def __init__(self, scene: Scene, a: Site, b: Site, folder: Path) -> None:
+    def __init__(self, scene: SiteNamespaces, a: RealSite, b: RealSite, folder: Path) -> None:
         self._scene, self._a, self._b, self._folder = scene, a, b, folder
         self.volume_id = a.make_volume("rough", VOLUME)
         self._sha256 = a.volume_sha256(self.volume_id)
@@ -219,9 +219,9 @@ def _play(scenario: Scenario, upstream: str, trouble: Trouble) -> Outcome:
 
 
 def test_commands_and_jobs_outlast_a_rough_store(
-    scene: Scene, stage: Stage, a: Running, b: Running, tmp_path: Path
+    scene: SiteNamespaces, stage: RealServices, a: Running, b: Running, tmp_path: Path
 ) -> None:
-    jobs = Jobs(scene, a.site, b.site, tmp_path)
+    jobs = GlanceTransfers(scene, a.site, b.site, tmp_path)
     with local_store() as store:
         commands = Commands(store)
         own = {

@@ -7,10 +7,10 @@ import pytest
 
 from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import GIB, Content, until
 from tests.fixtures.namespace import Namespace, condition
-from tests.fixtures.site import Site, Stage, backup, restore
+from tests.fixtures.site import RealServices, RealSite, backup, restore
 from tests.fixtures.transfer_memory import TransferMemory
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
@@ -36,8 +36,8 @@ CASES = {
 class Trip:
     """One volume on its way: where it is from and where it goes."""
 
-    source: Site
-    target: Site
+    source: RealSite
+    target: RealSite
     here: Namespace
     there: Namespace
     volume_id: str
@@ -52,7 +52,7 @@ def memory() -> Iterator[TransferMemory]:
 
 
 @pytest.fixture(scope="module")
-def trips(stage: Stage, a: Running, b: Running, memory: TransferMemory) -> Iterator[dict[str, Trip]]:
+def trips(stage: RealServices, a: Running, b: Running, memory: TransferMemory) -> Iterator[dict[str, Trip]]:
     """All volumes made and all backups asked for at once: they run side by side."""
     scene = make_scene(stage, a, b, "round-trip")
     # On a busy machine, more chunks in flight can be faster, and take more memory. This limits them to ten.
@@ -127,7 +127,7 @@ def test_memory_does_not_follow_the_volume(kind: str, memory: TransferMemory) ->
     assert max(small, large) < 200 << 10, "an idle process, ten chunks in flight, and their copies"
 
 
-def test_a_snapshot_that_is_there_is_backed_up_and_stays(scene: Scene, a: Running, b: Running) -> None:
+def test_a_snapshot_that_is_there_is_backed_up_and_stays(scene: SiteNamespaces, a: Running, b: Running) -> None:
     """What is written into the volume after the snapshot is not in the backup."""
     volume_id = a.site.make_volume("given", Content(size_gib=1, used_mib=8, seed=6))
     wanted = a.site.volume_sha256(volume_id)

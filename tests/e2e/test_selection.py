@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene, make_scene
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import condition
-from tests.fixtures.site import Stage, backup, restore
+from tests.fixtures.site import RealServices, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
@@ -21,7 +21,7 @@ DESCRIPTION = "the shop's books; every year"
 class Told:
     """A volume with a whole identity, and its two backups."""
 
-    scene: Scene
+    scene: SiteNamespaces
     volume_id: str
     volume_type: str
     sha256: str
@@ -30,7 +30,7 @@ class Told:
 
 
 @pytest.fixture(scope="module")
-def told(stage: Stage, a: Running, b: Running) -> Iterator[Told]:
+def told(stage: RealServices, a: Running, b: Running) -> Iterator[Told]:
     scene, cloud = make_scene(stage, a, b, "selection"), a.site.cloud
     volume_id = cloud.make_volume("books", Content(size_gib=1, used_mib=16, seed=7))
     cinder = cloud.connection.block_storage

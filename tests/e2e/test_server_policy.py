@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_rebuild import serving
-from tests.e2e.test_servers import LIMIT_SECONDS, RESTORE, Server, typed
+from tests.e2e.test_servers import LIMIT_SECONDS, RESTORE, NamedServer, typed
 from tests.fixtures.cloud import Content, until
 from tests.fixtures.namespace import condition
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shar
 
 def test_a_server_comes_back_with_its_volumes_in_order(stage, tmp_path):
     a, b, name = stage.site("a"), stage.site("b"), f"server-{os.urandom(3).hex()}"
-    here, there, old, new = a.namespace(name), b.namespace(name), Server(a), Server(b)
+    here, there, old, new = a.namespace(name), b.namespace(name), NamedServer(a), NamedServer(b)
     with ExitStack() as at_end:
         at_end.callback(old.delete)
         at_end.callback(new.delete)

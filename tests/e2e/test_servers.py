@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_policy import children, policy
 from tests.environment.openstack import installation, nova
 from tests.fixtures import devices
@@ -18,7 +18,7 @@ from tests.fixtures.databases import allow_hooks, database, sample_hooks
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.namespace import Namespace, condition
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 
@@ -27,10 +27,10 @@ NAME = "db-1"
 BACKUP, RESTORE, *_ = blocks("docs/servers.md")
 
 
-class Server:
+class NamedServer:
     """The server NAME at one site."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: RealSite) -> None:
         self.site = site
 
     def _call(self, method: str, path: str, body: object = None) -> Any:
@@ -85,14 +85,14 @@ class Server:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def nodes(stage: Stage) -> Iterator[None]:
+def nodes(stage: RealServices) -> Iterator[None]:
     with devices.nodes(stage):
         yield
 
 
 @pytest.fixture
-def servers(a: Running, b: Running, scene: Scene) -> Iterator[tuple[Server, Server]]:
-    found = Server(a.site), Server(b.site)
+def servers(a: Running, b: Running, scene: SiteNamespaces) -> Iterator[tuple[NamedServer, NamedServer]]:
+    found = NamedServer(a.site), NamedServer(b.site)
     yield found
     for server, home in zip(found, (scene.at_a, scene.at_b), strict=True):
         home.run("delete", "vbp,vbk,vrs", "--all")
@@ -110,7 +110,12 @@ def typed(command: str, folder: Path, home: Namespace | None = None) -> str:
 
 
 def test_a_database_under_load_has_every_committed_row_at_b(
-    stage: Stage, a: Running, b: Running, scene: Scene, servers: tuple[Server, Server], tmp_path: Path
+    stage: RealServices,
+    a: Running,
+    b: Running,
+    scene: SiteNamespaces,
+    servers: tuple[NamedServer, NamedServer],
+    tmp_path: Path,
 ) -> None:
     (old, new), here, there = servers, scene.at_a, scene.at_b
     root, files = (a.site.make_volume(name, Content(1, 3, seed)) for seed, name in enumerate(("root", "files")))
@@ -159,7 +164,12 @@ def test_a_database_under_load_has_every_committed_row_at_b(
 
 
 def test_a_server_from_an_image_comes_back_without_kubernetes(
-    stage: Stage, a: Running, b: Running, scene: Scene, servers: tuple[Server, Server], tmp_path: Path
+    stage: RealServices,
+    a: Running,
+    b: Running,
+    scene: SiteNamespaces,
+    servers: tuple[NamedServer, NamedServer],
+    tmp_path: Path,
 ) -> None:
     (old, new), here = servers, scene.at_a
     old.create(imageRef=nova.IMAGE_ID)

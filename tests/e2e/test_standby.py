@@ -35,7 +35,7 @@ def holds(found, type_):
     return condition(found, type_).get("status") == "True"
 
 
-class Sites:
+class StandbySites:
     """Two volumes under a policy, an encrypted bank, and a namespace that reads it through a gate."""
 
     def __init__(self, stage, transport, folder, at_end):
@@ -165,7 +165,7 @@ def sites(request, stage, tmp_path):
     if request.param != "Ceph":
         request.getfixturevalue("nodes")
     with ExitStack() as at_end:
-        yield Sites(stage, request.param, tmp_path, at_end)
+        yield StandbySites(stage, request.param, tmp_path, at_end)
 
 
 def through(*transports):

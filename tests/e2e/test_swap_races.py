@@ -62,7 +62,7 @@ class Node(StandInNode):
         self.cluster.request("PATCH", f"{path}/status", {"status": {"conditions": [ready]}})
 
 
-class Application:
+class RacingApplication:
     """A StatefulSet with two replicas, and a Deployment whose PVC is in the manifests."""
 
     def __init__(self, team, node, person):
@@ -165,7 +165,7 @@ def app(stage, a, b, driver, tmp_path_factory):  # noqa: F811
     team, folder = make_scene(stage, a, b, "swap-races").at_a, tmp_path_factory.mktemp("swaps")
     with closing(Node(a.site.cluster, team.name, folder, f"node-{team.name}")) as node:
         node.start()
-        found = Application(team, node, Person(a.site, team, folder / "person"))
+        found = RacingApplication(team, node, Person(a.site, team, folder / "person"))
         found.swap(*REPLACE)
         yield found
         node.answers = True

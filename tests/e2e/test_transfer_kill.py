@@ -12,11 +12,11 @@ from cinderbank.bank.data.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES
 from cinderbank.bank.format import index
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import Geometry
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import GIB, MIB, Content, until
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, backup, restore
+from tests.fixtures.site import RealSite, backup, restore
 from tests.fixtures.stand_in_node import node_for_jobs
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
@@ -35,7 +35,7 @@ def kill_the_transfer(operator: OperatorProcess) -> int:
     return pid
 
 
-def gated(site: Site, scene: Scene, gate: Gate) -> dict[str, object]:
+def gated(site: RealSite, scene: SiteNamespaces, gate: Gate) -> dict[str, object]:
     """The bank `main` by way of the gate, with chunks of 1 MiB."""
     bank = site.bank("main", prefix=scene.prefix, endpoint=gate.url)
     bank["spec"]["chunkSizeMiB"] = 1
@@ -49,7 +49,7 @@ def chunks_stored(gate: Gate, attempt: int) -> list[int]:
     return [int(chunk, 16) for number, chunk in words if int(number, 16) == attempt]
 
 
-def chunks_noted(scene: Scene) -> set[int]:
+def chunks_noted(scene: SiteNamespaces) -> set[int]:
     """The chunks in the journal. It is also flushed once a minute, so the size of its objects depends on the speed."""
     plain_bytes = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * GEOMETRY.entry_bytes
     noted = set()
@@ -61,7 +61,7 @@ def chunks_noted(scene: Scene) -> set[int]:
     return noted
 
 
-def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running, gate: Gate) -> None:
+def test_a_killed_transfer_is_gone_on_with(scene: SiteNamespaces, a: Running, b: Running, gate: Gate) -> None:
     volume_id = a.site.make_volume("transfer", CONTENT)
     assert a.operator.process is not None and b.operator.process is not None
     operators = (a.operator.process.pid, b.operator.process.pid)
@@ -119,7 +119,7 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
     b.site.cloud.delete_volume(restored)
 
 
-def test_an_evicted_transfer_continues(scene: Scene, a: Running, gate: Gate, tmp_path: Path) -> None:
+def test_an_evicted_transfer_continues(scene: SiteNamespaces, a: Running, gate: Gate, tmp_path: Path) -> None:
     """The transfer is a Kubernetes Job, and its node is drained. The test above shows what a second attempt stores."""
     volume_id = a.site.make_volume("evicted", Content(size_gib=1, used_mib=16))
     scene.at_a.apply(gated(a.site, scene, gate))

@@ -22,7 +22,7 @@ from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import Content, until
 from tests.fixtures.namespace import GROUP, Namespace, Object
 from tests.fixtures.person import Person
-from tests.fixtures.site import Stage, backup
+from tests.fixtures.site import RealServices, backup
 from tests.ui import samples
 from tests.ui.api_server import API_SERVER, api_server
 from tests.ui.browser import PACKAGES, Browser
@@ -30,7 +30,7 @@ from tests.ui.command import command, store, user
 
 
 @pytest.fixture
-def browser(stage: Stage) -> Iterator[Browser]:
+def browser(stage: RealServices) -> Iterator[Browser]:
     apt.ensure(stage.rig, PACKAGES)
     found = Browser()
     found.screen(1060, 965)

@@ -25,13 +25,13 @@ from tests.fixtures.cloud import Content, until
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 
-class Shell:
+class LocalShell:
     """A folder with a bank file, and a volume at site A. `name` is that of the volume and of the bank."""
 
-    def __init__(self, folder: Path, stage: Stage, gate: Gate) -> None:
+    def __init__(self, folder: Path, stage: RealServices, gate: Gate) -> None:
         self.folder, self.gate = folder, gate
         self.a, self.b = stage.site("a"), stage.site("b")
         self.name = f"shell-{os.urandom(3).hex()}"
@@ -101,8 +101,8 @@ def ended(process: subprocess.Popen[str], code: int) -> tuple[str, str]:
 
 
 @pytest.fixture
-def sh(tmp_path: Path, stage: Stage, gate: Gate) -> Iterator[Shell]:
-    found = Shell(tmp_path, stage, gate)
+def sh(tmp_path: Path, stage: RealServices, gate: Gate) -> Iterator[LocalShell]:
+    found = LocalShell(tmp_path, stage, gate)
     yield found
     left = found.left()
     for each in found.restored():
@@ -111,7 +111,7 @@ def sh(tmp_path: Path, stage: Stage, gate: Gate) -> Iterator[Shell]:
     found.a.cloud.delete_volume(found.volume_id)
 
 
-def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: Shell) -> None:
+def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: LocalShell) -> None:
     with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)):
         assert "AlreadyRunning" in sh.run(sh.backup, 75)[1]
     assert sh.temporaries() != []
@@ -121,7 +121,7 @@ def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: Shell
 
 
 @pytest.mark.nightly
-def test_a_killed_restore_keeps_its_backup_and_makes_one_volume(sh: Shell) -> None:
+def test_a_killed_restore_keeps_its_backup_and_makes_one_volume(sh: LocalShell) -> None:
     sh.run("bank key generate bank.key")
     sh.configure(keyFiles=["bank.key"])
     with sh.held(sh.backup, Hold("PUT", "/seals/")):
@@ -142,7 +142,7 @@ def test_a_killed_restore_keeps_its_backup_and_makes_one_volume(sh: Shell) -> No
 
 
 @pytest.mark.nightly
-def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Shell) -> None:
+def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: LocalShell) -> None:
     with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)) as process:
         process.send_signal(signal.SIGINT)
         assert "Canceled" in ended(process, 130)[0]
@@ -171,7 +171,9 @@ def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Shell
 
 
 @pytest.mark.nightly
-def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh: Shell, stage: Stage) -> None:
+def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(
+    sh: LocalShell, stage: RealServices
+) -> None:
     rights = {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": ["arn:aws:s3:::*"]}
     keys = s3.restricted_keys(s3.store(stage.rig, s3.MINIO), {"Version": "2012-10-17", "Statement": [rights]})
     BankShell(sh.folder / "reader", stage.environment, sh.name, "site-a", keys=keys)
@@ -189,7 +191,7 @@ def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh
 
 
 @pytest.mark.nightly
-def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots(sh: Shell) -> None:
+def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots(sh: LocalShell) -> None:
     others = [sh.a.cloud.make_blank_volume(f"{sh.name}-{number}", 1) for number in range(MAX_PARALLEL_RUNS + 1)]
     with sh.started(sh.backup) as process:
         sh.run(f"backup {' '.join(others)} --bank bank.yaml --os-cloud a")
@@ -201,7 +203,7 @@ def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots
 
 
 @pytest.mark.nightly
-def test_the_file_of_a_release_runs_the_commands_of_the_docs(sh: Shell) -> None:
+def test_the_file_of_a_release_runs_the_commands_of_the_docs(sh: LocalShell) -> None:
     built = shell("deploy/executable.sh", ROOT, Path(sys.executable), PYTHONPATH="").strip()
     command = sh.folder / "bin/cinderbank"
     command.parent.mkdir()

@@ -14,7 +14,7 @@ from tests.fixtures.docs import prepared
 from tests.fixtures.namespace import Namespace, Object
 from tests.fixtures.operator_process import ROOT
 from tests.fixtures.shop import delete_with_volumes
-from tests.fixtures.site import OPERATOR_NAMESPACE, Site
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 
 LABELS = {"app": "db"}
 STATEFUL_SET: Object = {
@@ -40,7 +40,7 @@ TEAM_POLICY: Object = {
 
 
 @contextmanager
-def administrator(site: Site, folder: Path, namespaces: list[str], **variables: str) -> Iterator[User]:
+def administrator(site: RealSite, folder: Path, namespaces: list[str], **variables: str) -> Iterator[User]:
     """Run the CSI provisioner, and the operator as a process. Deletes the namespaces and the bank at the end."""
     up(only=("csi",))
     system = site.namespace(OPERATOR_NAMESPACE)
@@ -63,7 +63,7 @@ def administrator(site: Site, folder: Path, namespaces: list[str], **variables: 
         yield User(system, prepared(folder, site), **variables)
 
 
-def write_data(site: Site, home: Namespace, *pvcs: str) -> dict[str, str]:
+def write_data(site: RealSite, home: Namespace, *pvcs: str) -> dict[str, str]:
     """Give each PVC new random data, and return the digests of their volumes."""
     for name in pvcs:
         found = volume_id(home, name)
@@ -72,7 +72,7 @@ def write_data(site: Site, home: Namespace, *pvcs: str) -> dict[str, str]:
     return digests(site, home, *pvcs)
 
 
-def digests(site: Site, home: Namespace, *pvcs: str) -> dict[str, str]:
+def digests(site: RealSite, home: Namespace, *pvcs: str) -> dict[str, str]:
     return {name: site.volume_sha256(volume_id(home, name)) for name in pvcs}
 
 

@@ -17,7 +17,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
     from tests.environment.rig import Rig
 
 NAME = "csi"
@@ -90,11 +90,11 @@ def part() -> Part:
     )
 
 
-def _folder(site: Site) -> Path:
+def _folder(site: OpenStackSite) -> Path:
     return site.rig.state / f"csi-{site.letter}"
 
 
-def _driver(site: Site) -> Service:
+def _driver(site: OpenStackSite) -> Service:
     address = _folder(site) / "csi.sock"
     return _service(
         site,
@@ -107,12 +107,12 @@ def _driver(site: Site) -> Service:
     )
 
 
-def _provisioner(site: Site) -> Service:
+def _provisioner(site: OpenStackSite) -> Service:
     # There may be no node, and so no topology to choose from.
     return sidecar(site, "provisioner", "--feature-gates=Topology=false", "--extra-create-metadata=true")
 
 
-def sidecar(site: Site, kind: str, *arguments: str) -> Service:
+def sidecar(site: OpenStackSite, kind: str, *arguments: str) -> Service:
     """external-provisioner or external-attacher, connected to the site's driver."""
     rig = site.rig
     port = rig.ports[f"csi-{site.letter}.{kind}"]
@@ -129,7 +129,9 @@ def sidecar(site: Site, kind: str, *arguments: str) -> Service:
     )
 
 
-def _service(site: Site, binary: str, *arguments: str, ready: Callable[[], bool], port: int | None = None) -> Service:
+def _service(
+    site: OpenStackSite, binary: str, *arguments: str, ready: Callable[[], bool], port: int | None = None
+) -> Service:
     name = f"csi-{site.letter}.{binary}"
     state = site.rig.state
     return Service(

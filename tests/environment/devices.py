@@ -17,7 +17,7 @@ from tests.environment.part import Part, start_all
 from tests.environment.service import Service, ServiceFailed
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
     from tests.environment.rig import Rig
 
 NAME = "devices"
@@ -40,7 +40,7 @@ search-order = metadataService
 REGISTRATION_TIMEOUT_SECONDS = 300
 
 
-def server_id(site: Site) -> str:
+def server_id(site: OpenStackSite) -> str:
     """Return the id of the Nova server that the site's node is."""
     return nova.server(site, seed.PROJECTS[site.letter][0], "node")
 
@@ -87,7 +87,7 @@ def part() -> Part:
     return replace(Part.of_module(sys.modules[__name__], needs=(nova.NAME, csi.NAME, node.NAME)), optional=True)
 
 
-def _make_server(site: Site) -> None:
+def _make_server(site: OpenStackSite) -> None:
     cluster = kubernetes.cluster(site.rig, site.letter)
     folder = node.server_folder(cluster)
     if (folder / "disks").exists():

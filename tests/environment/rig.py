@@ -14,7 +14,7 @@ from tests.environment.progress import Progress
 from tests.environment.service import Supervisor
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 SITES = ("a", "b")
 BACKENDS = ("rbd", "nfs")
@@ -82,21 +82,21 @@ class Rig:
         if seconds > 0.5:
             self.say(f"{name} is ready ({seconds:.1f} s)")
 
-    def site(self, letter: str) -> Site:
+    def site(self, letter: str) -> OpenStackSite:
         """OpenStack site "a" or "b"; or "z", which runs only with the part `zed`."""
         return self._sites[letter]
 
     @property
-    def sites(self) -> list[Site]:
+    def sites(self) -> list[OpenStackSite]:
         """Those that every rig has."""
         return [self._sites[letter] for letter in SITES]
 
     @cached_property
-    def _sites(self) -> dict[str, Site]:
-        from tests.environment.openstack.site import Site
+    def _sites(self) -> dict[str, OpenStackSite]:
+        from tests.environment.openstack.site import OpenStackSite
         from tests.environment.openstack.zed import ZedSite
 
-        every = [*(Site(self, letter) for letter in SITES), ZedSite(self)]
+        every = [*(OpenStackSite(self, letter) for letter in SITES), ZedSite(self)]
         return {site.letter: site for site in every}
 
     def backend(self, letter: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 from cinderbank.facts import GIB
 from tests.fakes.disk_images import vdi_of
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud, Request, Reset, Silence
+from tests.unit.openstack.cloud import PROJECT, Answer, Request, Reset, ScriptedCloud, Silence
 
 MIBS = {0: b"boot", 700: b"data"}
 """What every volume holds."""
@@ -17,7 +17,7 @@ IMAGE = vdi_of(GIB, MIBS)
 OWNERS = ("os-vol-tenant-attr:tenant_id", "os-extended-snapshot-attributes:project_id", "owner")
 
 
-class SmallCloud(Cloud):
+class SmallCloud(ScriptedCloud):
     """Volumes of 1 GiB with these ids."""
 
     def __init__(self, volume_ids: Iterable[str]) -> None:

@@ -40,7 +40,7 @@ LOOKS: list[tuple[str, BankValidation | Exception, str]] = [
 ]
 
 
-class Bank:
+class RecordedBank:
     """One BackupBank, looked at as often as a test likes."""
 
     def __init__(self) -> None:
@@ -78,8 +78,8 @@ def record_banks() -> Iterator[Recorded]:
     yield unseen(BACKUP_BANK)
     for situation, answer, expected in LOOKS:
         if answer is not ANOTHER:
-            yield Recorded(f"{situation}, at the first look", Bank().run(answer), expected)
-        bank = Bank()
+            yield Recorded(f"{situation}, at the first look", RecordedBank().run(answer), expected)
+        bank = RecordedBank()
         bank.run(GOOD)
         found = bank.run(answer)
         yield Recorded(f"{situation}, after a good look", found, expected)

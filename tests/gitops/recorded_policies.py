@@ -10,29 +10,29 @@ from cinderbank.kube.objects import VOLUME_BACKUP_POLICY
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import DELETED_AT, Recorded, unseen
 from tests.unit.controllers.policy.test_drills import DRILLED, end_drills
-from tests.unit.controllers.policy.test_reconciler import HOUR, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, PolicyOperator
 from tests.unit.policy.children import volume
 
 ABSENT = VolumeId("ffffffff-0000-4000-8000-000000000000")
 
 
-def rests(house: House) -> None:
+def rests(house: PolicyOperator) -> None:
     house.settle()
 
 
-def runs(house: House) -> None:
+def runs(house: PolicyOperator) -> None:
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     house.clock.advance(24 * HOUR)
     house.tick()
     assert "run" in house.status
 
 
-def cloud_is_away(house: House) -> None:
+def cloud_is_away(house: PolicyOperator) -> None:
     house.clouds.error = Unavailable("away")
     house.tick()
 
 
-def away_too_long(house: House) -> None:
+def away_too_long(house: PolicyOperator) -> None:
     house.days(1)
     house.clouds.error = Unavailable("away")
     house.clock.advance(27 * HOUR)
@@ -40,43 +40,43 @@ def away_too_long(house: House) -> None:
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 
-def a_day(house: House) -> None:
+def a_day(house: PolicyOperator) -> None:
     house.days(1)
 
 
-def too_late(house: House) -> None:
+def too_late(house: PolicyOperator) -> None:
     house.days(1)
     house.change(suspend=True)
     house.clock.advance(48 * HOUR)
     house.settle()
 
 
-def last_failed(house: House) -> None:
+def last_failed(house: PolicyOperator) -> None:
     house.days(3)
     house.days(1, "Failed")
 
 
-def lost(house: House) -> None:
+def lost(house: PolicyOperator) -> None:
     house.not_in_bank.add("main")
     house.days(3)
 
 
-def changed(house: House) -> None:
+def changed(house: PolicyOperator) -> None:
     house.settle()
     house.change(suspend=True)
 
 
-def drills_pass(house: House) -> None:
+def drills_pass(house: PolicyOperator) -> None:
     house.days(2)
     end_drills(house)
 
 
-def drill_differs(house: House) -> None:
+def drill_differs(house: PolicyOperator) -> None:
     house.days(2)
     end_drills(house, different=True)
 
 
-COURSES: list[tuple[str, dict[str, Any], Callable[[House], None], str, bool]] = [
+COURSES: list[tuple[str, dict[str, Any], Callable[[PolicyOperator], None], str, bool]] = [
     ("on schedule", {}, rests, CURRENT, False),
     ("suspended", {"suspend": True}, rests, CURRENT, False),
     ("a run is under way", {}, runs, CURRENT, False),
@@ -101,7 +101,7 @@ COURSES: list[tuple[str, dict[str, Any], Callable[[House], None], str, bool]] = 
 def record_policies() -> Iterator[Recorded]:
     yield unseen(VOLUME_BACKUP_POLICY)
     for situation, spec, course, expected, unsound in COURSES:
-        house = House(**spec)
+        house = PolicyOperator(**spec)
         course(house)
         found = house.policy()
         yield Recorded(situation, found, expected, unsound)

@@ -6,16 +6,16 @@ import pytest
 
 from cinderbank.kube.client import KubeApi
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 
 @pytest.fixture(scope="module")
-def stage() -> Stage:
-    return Stage(required_rig())
+def stage() -> RealServices:
+    return RealServices(required_rig())
 
 
 @pytest.fixture(scope="module")
-def site(stage: Stage) -> Site:
+def site(stage: RealServices) -> RealSite:
     """Installed anew for each module: one of them takes the CRDs away."""
     found = stage.site("a")
     found.install()
@@ -23,6 +23,6 @@ def site(stage: Stage) -> Site:
 
 
 @pytest.fixture(scope="module")
-def api(site: Site) -> Iterator[KubeApi]:
+def api(site: RealSite) -> Iterator[KubeApi]:
     with site.operator_api() as found:
         yield found

@@ -17,7 +17,7 @@ from tests.environment.helm import helm
 from tests.fixtures.cloud import until
 from tests.fixtures.docs import shell
 from tests.fixtures.namespace import Object, phase_of
-from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, Site, Stage
+from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, RealServices, RealSite
 
 SECONDS = 240
 KEPT_BY, POLICY, FINALIZER = "cinderbank.io/kept-by", "cinderbank.io/reclaim-policy", "cinderbank.io/swap"
@@ -41,7 +41,7 @@ def annotated(annotations) -> Object:
 class Installed:
     """An operator with all optional rights that serves `team`, and not `other`."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: RealSite) -> None:
         self.site, self.suffix = site, os.urandom(3).hex()
         self.home, self.team, self.other = (site.namespace(self.named(each)) for each in ("home", "team", "other"))
 
@@ -155,7 +155,7 @@ def refusal_of(request, *arguments, **options) -> str:
 
 
 @pytest.fixture(scope="module")
-def operator(stage: Stage) -> Iterator[Installed]:
+def operator(stage: RealServices) -> Iterator[Installed]:
     found = Installed(stage.site("a"))
     try:
         found.install()

@@ -15,7 +15,7 @@ from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, samp
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import GROUP, Namespace, Object, Refused, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -26,7 +26,7 @@ CONTENT = sample("tzrsrt", tail=100)
 
 
 @pytest.fixture(scope="module")
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"checks-{os.urandom(3).hex()}")
     found.create()
     yield found
@@ -34,7 +34,7 @@ def home(site: Site) -> Iterator[Namespace]:
 
 
 @pytest.fixture(scope="module")
-def store(site: Site, home: Namespace) -> Iterator[S3Store]:
+def store(site: RealSite, home: Namespace) -> Iterator[S3Store]:
     """The bank of this file, with two backups in it."""
     s3 = site.stage.environment
     keys = S3Credentials(s3["S3_ACCESS_KEY"], s3["S3_SECRET_KEY"])
@@ -48,7 +48,7 @@ def store(site: Site, home: Namespace) -> Iterator[S3Store]:
 
 
 @pytest.fixture(scope="module")
-def operator(site: Site, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
+def operator(site: RealSite, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
     running = site.operator(
         {
             "CINDERBANK_NAMESPACES": home.name,

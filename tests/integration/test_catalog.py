@@ -17,7 +17,7 @@ from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample
 from tests.fakes.many_backups import numbered, numbered_id, seal_body, seal_one
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -28,7 +28,7 @@ OTHER_SITE = "site-z"
 
 
 @pytest.fixture(scope="module")
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"catalog-{os.urandom(3).hex()}")
     found.create()
     yield found
@@ -36,7 +36,7 @@ def home(site: Site) -> Iterator[Namespace]:
 
 
 @pytest.fixture(scope="module")
-def store(site: Site, home: Namespace) -> Iterator[S3Store]:
+def store(site: RealSite, home: Namespace) -> Iterator[S3Store]:
     """A bank with a backup by the writer, three of another site, a hostile one and a broken one."""
     s3 = site.stage.environment
     keys = S3Credentials(s3["S3_ACCESS_KEY"], s3["S3_SECRET_KEY"])
@@ -55,7 +55,7 @@ def store(site: Site, home: Namespace) -> Iterator[S3Store]:
 
 
 @pytest.fixture(scope="module")
-def operator(site: Site, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
+def operator(site: RealSite, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
     running = site.operator(
         {
             "CINDERBANK_NAMESPACES": home.name,
@@ -73,7 +73,7 @@ def operator(site: Site, home: Namespace, store: S3Store) -> Iterator[OperatorPr
     assert running.stop() == 0
 
 
-def a_bank(site: Site, home: Namespace, name: str = "main", **catalog: object) -> Object:
+def a_bank(site: RealSite, home: Namespace, name: str = "main", **catalog: object) -> Object:
     body = site.bank(name, prefix=home.name)
     body["spec"] |= {"accessMode": "ReadOnly", "catalog": {"interval": "1s", **catalog}}
     return body
@@ -101,7 +101,7 @@ STRANGE = point_name("main", numbered(4))
 BROKEN = point_name("main", numbered(5))
 
 
-def test_what_the_bank_holds_is_shown_to_people(site: Site, home: Namespace, operator: OperatorProcess) -> None:
+def test_what_the_bank_holds_is_shown_to_people(site: RealSite, home: Namespace, operator: OperatorProcess) -> None:
     told = synced(home, recoveryPoints=6)
     assert (told["backups"], told["leftOut"], told["unreadable"]) == (6, 0, 1)
     assert told["namesTaken"] == 0
@@ -160,7 +160,7 @@ def test_nobody_changes_it_and_what_is_deleted_comes_back(home: Namespace, opera
 
 
 def test_a_second_bank_object_has_its_own_and_takes_them_along(
-    site: Site, home: Namespace, operator: OperatorProcess
+    site: RealSite, home: Namespace, operator: OperatorProcess
 ) -> None:
     """kube-controller-manager deletes what an owner leaves behind."""
     synced(home, recoveryPoints=6)
@@ -178,7 +178,7 @@ def test_a_second_bank_object_has_its_own_and_takes_them_along(
 
 
 def test_gone_from_the_bank_is_gone_here(
-    site: Site, home: Namespace, operator: OperatorProcess, store: S3Store
+    site: RealSite, home: Namespace, operator: OperatorProcess, store: S3Store
 ) -> None:
     synced(home, recoveryPoints=6)
     store.put(layout.tombstone(OTHER_SITE, numbered_id(1)), Tombstone(VOLUME).dump())

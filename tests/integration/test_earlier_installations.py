@@ -18,7 +18,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.docs import shell
 from tests.fixtures.namespace import Namespace, Refused
 from tests.fixtures.releases import RELEASES
-from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, RealSite, backup
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"
@@ -40,10 +40,10 @@ nightly = pytest.mark.nightly
 """For what needs the git history: `make test` also runs in a shallow clone, or in an archive."""
 
 
-class Cluster:
+class UpgradedCluster:
     """Site A's, with the namespace of a team."""
 
-    def __init__(self, site: Site, folder: Path) -> None:
+    def __init__(self, site: RealSite, folder: Path) -> None:
         self.site, self.folder = site, folder
         self.home = site.namespace(OPERATOR_NAMESPACE)
         self.team = site.namespace(f"earlier-{os.urandom(3).hex()}")
@@ -134,8 +134,8 @@ def without_pods(namespace: Namespace) -> Iterator[None]:
 
 
 @pytest.fixture
-def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
-    found = Cluster(site, tmp_path)
+def cluster(site: RealSite, tmp_path: Path) -> Iterator[UpgradedCluster]:
+    found = UpgradedCluster(site, tmp_path)
     found.team.create()
     try:
         with without_pods(found.home):
@@ -148,7 +148,7 @@ def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
 
 
 @nightly
-def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Cluster) -> None:
+def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: UpgradedCluster) -> None:
     cluster.install(FIRST, NAMESPACED)
     with cluster.keeping_a_backup():
         cluster.run(NAMESPACED)
@@ -176,7 +176,7 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
     ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole",
          "fourth-one-file", "fourth-whole", "fifth-one-file", "fifth-whole", "sixth-one-file", "sixth-whole"],
 )  # fmt: skip
-def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: Cluster) -> None:
+def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: UpgradedCluster) -> None:
     # Other tests have applied the CRDs, under managers that a user's cluster does not have.
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():
@@ -192,7 +192,7 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
     [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE), (FIFTH, ONE_FILE), (SIXTH, ONE_FILE)],
     ids=["first", "second", "third", "fourth", "fifth", "sixth"],
 )
-def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
+def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: UpgradedCluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():
         notes = cluster.run(f"{TAKE_OVER} --set persistentVolumes=true")
@@ -214,7 +214,9 @@ def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluste
     ("resource", "named"),
     [("deploy", ""), ("deploy", f"namespace: {OPERATOR_NAMESPACE}"), ("deploy/overlays/namespaced", "")],
 )
-def test_a_kustomization_of_a_user_patches_and_moves_the_operator(resource, named, site: Site, tmp_path: Path) -> None:
+def test_a_kustomization_of_a_user_patches_and_moves_the_operator(
+    resource, named, site: RealSite, tmp_path: Path
+) -> None:
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     metadata = f"{{name: {OPERATOR_ACCOUNT}, {named}}}"
     patch = f"{{apiVersion: apps/v1, kind: Deployment, metadata: {metadata}, spec: {{replicas: 3}}}}"

@@ -12,7 +12,7 @@ import yaml
 from tests.fixtures.controllers import remove_finalizers
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import GROUP, Site, Stage, backup
+from tests.fixtures.site import GROUP, RealServices, RealSite, backup
 from tests.gitops import argocd, flux
 from tests.gitops.every_kind import RECORDERS, recorded
 
@@ -46,14 +46,14 @@ def ended(phase: str) -> list[tuple[Object, Object]]:
 
 
 @pytest.fixture
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"gitops-{os.urandom(3).hex()}")
     found.create()
     yield found
     found.delete("namespace", found.name)
 
 
-def operator_of(site: Site, namespace: Namespace) -> OperatorProcess:
+def operator_of(site: RealSite, namespace: Namespace) -> OperatorProcess:
     settings = {"CINDERBANK_NAMESPACES": namespace.name, "CINDERBANK_BLOCKED_RETRY_SECONDS": "2"}
     running = site.operator(settings)
     running.log = site.stage.rig.log(f"operator-{namespace.name}")
@@ -81,7 +81,7 @@ def read(namespace: Namespace, wanted: Object) -> Object:
     return found
 
 
-def write_status(site: Site, namespace: Namespace, wanted: Object, status: Object) -> None:
+def write_status(site: RealSite, namespace: Namespace, wanted: Object, status: Object) -> None:
     """As the operator would have; none serves the namespace yet."""
     plural = f"{wanted['kind'].lower()}s"
     path = f"/apis/{GROUP}/namespaces/{namespace.name}/{plural}/{wanted['metadata']['name']}/status"
@@ -110,7 +110,7 @@ def managers(namespace: Namespace, wanted: Object) -> dict[str, set[str]]:
     return found
 
 
-def test_nothing_differs_from_git_once_it_was_applied(site: Site, home: Namespace) -> None:
+def test_nothing_differs_from_git_once_it_was_applied(site: RealSite, home: Namespace) -> None:
     """Defaults, statuses and finalizers are no drift: neither for a dry run of Flux nor for Argo CD."""
     other = site.namespace(f"{home.name}-argo")
     other.create()
@@ -140,7 +140,7 @@ def test_nothing_differs_from_git_once_it_was_applied(site: Site, home: Namespac
     other.delete("namespace", other.name)
 
 
-def test_what_has_ended_is_not_begun_again_by_another_apply(site: Site, home: Namespace) -> None:
+def test_what_has_ended_is_not_begun_again_by_another_apply(site: RealSite, home: Namespace) -> None:
     finished = ended("Completed")
     assert {wanted["kind"] for wanted, _ in finished} >= {"VolumeBackup", "VolumeRestore"}
     wanted = [each for each, _ in finished]
@@ -170,7 +170,7 @@ def test_what_has_ended_is_not_begun_again_by_another_apply(site: Site, home: Na
         assert running.stop() == 0
 
 
-def test_what_has_failed_can_be_waited_for(site: Site, home: Namespace) -> None:
+def test_what_has_failed_can_be_waited_for(site: RealSite, home: Namespace) -> None:
     for wanted, status in ended("Failed"):
         flux_applies(home, [wanted])
         write_status(site, home, wanted, status)
@@ -180,7 +180,7 @@ def test_what_has_failed_can_be_waited_for(site: Site, home: Namespace) -> None:
             home.run("wait", "--for=condition=Ready", "--timeout=0s", wanted["kind"], name)
 
 
-def finished_backup(site: Site, namespace: Namespace, policy: str) -> Object:
+def finished_backup(site: RealSite, namespace: Namespace, policy: str) -> Object:
     """A Completed VolumeBackup of that deletionPolicy, as an operator has left it."""
     [(manifest, status)] = [each for each in ended("Completed") if each[0]["kind"] == "VolumeBackup"]
     name = policy.lower()
@@ -192,7 +192,7 @@ def finished_backup(site: Site, namespace: Namespace, policy: str) -> Object:
     return wanted
 
 
-def test_a_namespace_that_goes_takes_no_data_along(site: Site, home: Namespace) -> None:
+def test_a_namespace_that_goes_takes_no_data_along(site: RealSite, home: Namespace) -> None:
     """Secrets and bank are gone, so that nothing can be deleted in the bank: who deletes the object has
     to wait, who deletes the namespace has not, because then the data stays. With a bank: e2e."""
     for policy in ("Retain", "Delete"):
@@ -213,14 +213,14 @@ def test_a_namespace_that_goes_takes_no_data_along(site: Site, home: Namespace) 
 NAMESPACED = "cinderbank-namespaced"
 
 
-def release_backups(site: Site) -> None:
+def release_backups(site: RealSite) -> None:
     """Remove the finalizers of all VolumeBackups, which would keep their CRD from being deleted."""
     everywhere = json.loads(site.namespace("default").run("get", "vbk", "--all-namespaces", "-o", "json"))
     for name in {each["metadata"]["namespace"] for each in everywhere["items"]}:
         remove_finalizers(site.namespace(name), "vbk")
 
 
-def finish_deletion(site: Site, crd: str) -> None:
+def finish_deletion(site: RealSite, crd: str) -> None:
     """Let the objects go if the operator did not: the other tests need the CRD back."""
     cluster = site.namespace("default")
     found = cluster.get("crd", crd)
@@ -230,7 +230,7 @@ def finish_deletion(site: Site, crd: str) -> None:
 
 
 @pytest.mark.nightly
-def test_a_crd_that_goes_takes_no_data_along(stage: Stage) -> None:
+def test_a_crd_that_goes_takes_no_data_along(stage: RealServices) -> None:
     """At site b, as it takes all objects of the kind along; with the rights of an operator of single namespaces,
     which cannot read CRDs."""
     site = stage.site("b")
@@ -270,7 +270,7 @@ def test_a_crd_that_goes_takes_no_data_along(stage: Stage) -> None:
         home.delete("namespace", home.name)
 
 
-def test_argo_cd_s_entries_join_those_that_are_there(site: Site) -> None:
+def test_argo_cd_s_entries_join_those_that_are_there(site: RealSite) -> None:
     """`kubectl apply --server-side -k deploy/gitops/argocd`, as its first lines say."""
     theirs = site.namespace("argocd")
     theirs.create()
@@ -287,7 +287,7 @@ def test_argo_cd_s_entries_join_those_that_are_there(site: Site) -> None:
     theirs.delete("namespace", "argocd")
 
 
-def test_the_flux_example_holds_the_expressions(site: Site) -> None:
+def test_the_flux_example_holds_the_expressions(site: RealSite) -> None:
     """`kubectl kustomize deploy/gitops/flux`: aliases are written out, names are not touched."""
     said = site.namespace("default").run("kustomize", str(GITOPS / "flux"))
     found = {each["metadata"]["name"]: each for each in yaml.safe_load_all(said) if each["kind"] == "Kustomization"}

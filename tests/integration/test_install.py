@@ -19,7 +19,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.docs import blocks, chart_values, shell
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, RealSite, backup
 
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
@@ -144,7 +144,7 @@ def test_the_network_policy_keeps_from_what_is_listed(folder: Path) -> None:
 
 
 @pytest.fixture
-def beside(site: Site) -> Iterator[Namespace]:
+def beside(site: RealSite) -> Iterator[Namespace]:
     """For a second operator in the cluster."""
     namespace = site.namespace(f"install-{os.urandom(3).hex()}")
     yield namespace
@@ -169,7 +169,7 @@ def test_helm_installs_upgrades_and_uninstalls(folder: Path, beside: Namespace) 
 
 
 @pytest.mark.nightly
-def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace, site: Site) -> None:
+def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace, site: RealSite) -> None:
     values = f"--set crds=false,replicas=0 --set 'namespaces={{{beside.name}}}'"
     run(f"{WITH_HELM.rstrip()} --namespace {beside.name} {values}", folder, beside)
     kubeconfig = site.cluster.kubeconfig_for_service_account(beside.name, OPERATOR_ACCOUNT)
@@ -198,7 +198,7 @@ def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace
 
 
 @pytest.mark.nightly
-def test_kubectl_installs_the_image_that_a_kustomization_names_and_uninstalls(folder: Path, site: Site) -> None:
+def test_kubectl_installs_the_image_that_a_kustomization_names_and_uninstalls(folder: Path, site: RealSite) -> None:
     home = site.namespace(OPERATOR_NAMESPACE)
     try:
         run(WITH_KUBECTL, folder, home)
@@ -210,7 +210,7 @@ def test_kubectl_installs_the_image_that_a_kustomization_names_and_uninstalls(fo
         site.install()
 
 
-def test_without_the_right_to_persistent_volumes_the_reason_names_the_file(site: Site) -> None:
+def test_without_the_right_to_persistent_volumes_the_reason_names_the_file(site: RealSite) -> None:
     site.install_persistent_volumes()
     site.namespace(OPERATOR_NAMESPACE).run("delete", "-f", str(PERSISTENT_VOLUMES))
     with site.operator_api() as api:

@@ -14,7 +14,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.gate import Gate, Hold
 from tests.fixtures.namespace import Namespace, Object, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import OPERATOR_NAMESPACE, Site
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 from tests.fixtures.stand_in_node import StandInNode, node_for_jobs
 from tests.integration.test_bank_check import LIMIT_SECONDS, a_check, ended, home, intact, store  # noqa: F401
 
@@ -22,13 +22,13 @@ pytestmark = pytest.mark.timeout(1200)
 
 
 @pytest.fixture(scope="module")
-def node(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
+def node(site: RealSite, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
     with node_for_jobs(site, tmp_path_factory.mktemp("node")) as found:
         yield found
 
 
 @pytest.fixture(scope="module")
-def operator(site: Site, home: Namespace, store: S3Store, node: StandInNode) -> Iterator[OperatorProcess]:  # noqa: F811
+def operator(site: RealSite, home: Namespace, store: S3Store, node: StandInNode) -> Iterator[OperatorProcess]:  # noqa: F811
     running = site.operator(
         {
             "CINDERBANK_NAMESPACES": home.name,
@@ -46,7 +46,7 @@ def operator(site: Site, home: Namespace, store: S3Store, node: StandInNode) -> 
     assert running.stop() == 0
 
 
-def found(site: Site, plural: str, check: str) -> list[Object]:
+def found(site: RealSite, plural: str, check: str) -> list[Object]:
     """The Jobs, Pods or Secrets of a BankCheck."""
     namespace = site.namespace(OPERATOR_NAMESPACE)
     items = {
@@ -68,7 +68,7 @@ def is_complete(job: Object) -> bool:
     )
 
 
-def start_check(site: Site, home: Namespace, name: str) -> Object:  # noqa: F811
+def start_check(site: RealSite, home: Namespace, name: str) -> Object:  # noqa: F811
     """Create a BankCheck. Returns its Job."""
     home.apply(a_check(name, level="Full"))
     home.wait("bchk", name, lambda o: o.get("status", {}).get("phase") == "Running", seconds=LIMIT_SECONDS)
@@ -77,7 +77,7 @@ def start_check(site: Site, home: Namespace, name: str) -> Object:  # noqa: F811
 
 
 def test_secrets_are_only_in_the_secret_of_the_job(
-    site: Site,
+    site: RealSite,
     home: Namespace,  # noqa: F811
     operator: OperatorProcess,
     node: StandInNode,
@@ -102,7 +102,7 @@ def test_secrets_are_only_in_the_secret_of_the_job(
     ids=["job-ends-first", "operator-starts-first"],
 )
 def test_a_job_outlives_its_operator(
-    site: Site,
+    site: RealSite,
     home: Namespace,  # noqa: F811
     operator: OperatorProcess,
     node: StandInNode,
@@ -130,7 +130,7 @@ def test_a_job_outlives_its_operator(
 @pytest.mark.parametrize("is_killed", [False, True], ids=["operator-runs", "no-operator-runs"])
 @pytest.mark.nightly
 def test_the_job_of_a_deleted_object_ends(
-    site: Site,
+    site: RealSite,
     home: Namespace,  # noqa: F811
     operator: OperatorProcess,
     node: StandInNode,
@@ -153,7 +153,7 @@ def test_the_job_of_a_deleted_object_ends(
 
 @pytest.mark.nightly
 def test_an_evicted_pod_is_replaced(
-    site: Site,
+    site: RealSite,
     home: Namespace,  # noqa: F811
     operator: OperatorProcess,
     node: StandInNode,
@@ -174,7 +174,7 @@ def test_an_evicted_pod_is_replaced(
 
 
 @pytest.mark.nightly
-def test_a_pod_that_a_quota_refuses_is_named(site: Site, home: Namespace, operator: OperatorProcess) -> None:  # noqa: F811
+def test_a_pod_that_a_quota_refuses_is_named(site: RealSite, home: Namespace, operator: OperatorProcess) -> None:  # noqa: F811
     """Only an Event of the Job says so."""
     system = site.namespace(OPERATOR_NAMESPACE)
 

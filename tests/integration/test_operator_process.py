@@ -15,7 +15,7 @@ from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Namespace, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import Site, backup, restore
+from tests.fixtures.site import RealSite, backup, restore
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -28,7 +28,7 @@ COMPLETED = 'cinderbank_backups{phase="Completed"}'
 
 
 @pytest.fixture(scope="module")
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     """The namespace that the operator of this file serves: it leaves the others alone."""
     found = site.namespace(f"operator-{os.urandom(3).hex()}")
     found.create()
@@ -37,7 +37,7 @@ def home(site: Site) -> Iterator[Namespace]:
 
 
 @pytest.fixture(scope="module")
-def operator(site: Site, home: Namespace) -> Iterator[OperatorProcess]:
+def operator(site: RealSite, home: Namespace) -> Iterator[OperatorProcess]:
     running = site.operator(
         {
             "CINDERBANK_NAMESPACES": home.name,
@@ -66,7 +66,7 @@ def test_probes_and_metrics(operator: OperatorProcess) -> None:
 
 
 def test_a_backup_without_its_secret_waits_and_goes_on_when_it_is_there(
-    site: Site, home: Namespace, operator: OperatorProcess
+    site: RealSite, home: Namespace, operator: OperatorProcess
 ) -> None:
     home.apply(backup("waits", source={"volumeID": VOLUME}))
     blocked = home.wait(
@@ -94,7 +94,7 @@ def test_a_backup_without_its_secret_waits_and_goes_on_when_it_is_there(
     assert metric(operator.fetch("/metrics"), 'cinderbank_errors_total{reason="SecretNotFound"}') >= 1
 
 
-def test_a_bank_says_what_it_is(site: Site, home: Namespace, operator: OperatorProcess) -> None:
+def test_a_bank_says_what_it_is(site: RealSite, home: Namespace, operator: OperatorProcess) -> None:
     site.furnish(home, prefix=home.name)
     ready = home.wait("bank", "main", lambda o: condition(o, "Ready")["status"] == "True", seconds=LIMIT_SECONDS)
     status = ready["status"]
@@ -110,7 +110,7 @@ def test_a_bank_says_what_it_is(site: Site, home: Namespace, operator: OperatorP
 
 
 def test_a_bank_that_is_given_a_key_says_its_id_and_never_the_key(
-    site: Site, home: Namespace, operator: OperatorProcess
+    site: RealSite, home: Namespace, operator: OperatorProcess
 ) -> None:
     site.furnish(home, prefix=home.name)
     home.secret("bank-keys", {"current": "password"})
@@ -142,7 +142,7 @@ def test_a_bank_that_is_given_a_key_says_its_id_and_never_the_key(
 )
 @pytest.mark.nightly
 def test_a_bank_that_can_not_be_used_says_why(
-    site: Site, home: Namespace, operator: OperatorProcess, changes: dict[str, object], reason: str
+    site: RealSite, home: Namespace, operator: OperatorProcess, changes: dict[str, object], reason: str
 ) -> None:
     home.secret("wrong", {"access-key-id": "nobody", "secret-access-key": "has this key"})
     home.secret("bank", {"access-key-id": "x", "secret-access-key": "y"}) if not home.get("secret", "bank") else None
@@ -155,7 +155,7 @@ def test_a_bank_that_can_not_be_used_says_why(
     home.wait_gone("bank", name, seconds=LIMIT_SECONDS)
 
 
-def test_a_bank_that_became_another_one_stops(site: Site, home: Namespace, operator: OperatorProcess) -> None:
+def test_a_bank_that_became_another_one_stops(site: RealSite, home: Namespace, operator: OperatorProcess) -> None:
     site.furnish(home, prefix=home.name)
     home.apply(site.bank("moves", prefix=f"{home.name}-moves"))
     home.wait("bank", "moves", lambda o: o["status"].get("bankID"), seconds=LIMIT_SECONDS)
@@ -176,7 +176,9 @@ def test_a_bank_that_became_another_one_stops(site: Site, home: Namespace, opera
     home.delete("bank", "moves")
 
 
-def test_a_bank_that_was_emptied_stops_until_it_is_back(site: Site, home: Namespace, operator: OperatorProcess) -> None:
+def test_a_bank_that_was_emptied_stops_until_it_is_back(
+    site: RealSite, home: Namespace, operator: OperatorProcess
+) -> None:
     site.furnish(home, prefix=home.name)
     bucket = Bucket(site.stage.environment)
     body = site.bank("emptied", prefix=f"{home.name}-emptied")
@@ -220,7 +222,7 @@ def test_a_bank_that_was_emptied_stops_until_it_is_back(site: Site, home: Namesp
 
 
 def test_a_restore_of_a_backup_that_is_not_there_waits_and_can_be_deleted(
-    site: Site, home: Namespace, operator: OperatorProcess
+    site: RealSite, home: Namespace, operator: OperatorProcess
 ) -> None:
     body = restore("from-object", backup_id="01JD0000000000000000000000")
     body["spec"]["source"] = {"backupRef": {"name": "nobody"}}
@@ -251,7 +253,7 @@ def test_a_re_created_object_begins_anew(home: Namespace, operator: OperatorProc
     assert len(uids) == 3
 
 
-def test_users_objects_carry_nothing_of_ours(site: Site, home: Namespace, operator: OperatorProcess) -> None:
+def test_users_objects_carry_nothing_of_ours(site: RealSite, home: Namespace, operator: OperatorProcess) -> None:
     spec = {"cloudCredentialsRef": {"secretName": "absent", "cloudName": "x"}}
     home.apply(backup("clean", source={"volumeID": VOLUME}, **spec))
     home.wait("vbk", "clean", lambda o: "absent" in str(o.get("status")), seconds=LIMIT_SECONDS)
@@ -273,7 +275,7 @@ def rss_mib(pid: int) -> float:
 
 
 @pytest.fixture
-def crowd(site: Site, home: Namespace) -> Iterator[Namespace]:
+def crowd(site: RealSite, home: Namespace) -> Iterator[Namespace]:
     """MANY backups that have ended; and no operator of this file serves them."""
     found = site.namespace(f"{home.name}-crowd")
     found.create()
@@ -293,7 +295,7 @@ def crowd(site: Site, home: Namespace) -> Iterator[Namespace]:
 
 
 @pytest.mark.nightly
-def test_500_objects_at_start_stay_within_bounds(site: Site, crowd: Namespace) -> None:
+def test_500_objects_at_start_stay_within_bounds(site: RealSite, crowd: Namespace) -> None:
     """Finished objects cost a look at the list, and neither a tick nor a write of their own.
 
     One that has work to do comes last: what was queued before it has had its turn when it is done.
@@ -360,7 +362,7 @@ def test_a_start_without_a_cluster_says_so(tmp_path: Path) -> None:
     assert "Traceback" not in str(ended.value)
 
 
-def test_no_secret_is_in_the_log(site: Site, operator: OperatorProcess) -> None:
+def test_no_secret_is_in_the_log(site: RealSite, operator: OperatorProcess) -> None:
     text = operator.log.read_text()
     assert site.stage.environment["S3_SECRET_KEY"] not in text
     auth = site.cloud.entry["auth"]
@@ -370,7 +372,7 @@ def test_no_secret_is_in_the_log(site: Site, operator: OperatorProcess) -> None:
 
 
 def test_a_namespace_that_is_torn_down_lets_its_objects_go(
-    site: Site, home: Namespace, operator: OperatorProcess
+    site: RealSite, home: Namespace, operator: OperatorProcess
 ) -> None:
     """deletionPolicy Delete is asked for by who deletes the object, not by who deletes the namespace."""
     torn = site.namespace(f"{home.name}-torn")

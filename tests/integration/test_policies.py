@@ -25,8 +25,8 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.object_store import MemoryStore
 from tests.fixtures.namespace import GROUP, Namespace, Object, Refused, condition
-from tests.fixtures.site import Site
-from tests.unit.controllers.policy.test_reconciler import TEMPLATE, FakeClouds
+from tests.fixtures.site import RealSite
+from tests.unit.controllers.policy.test_reconciler import TEMPLATE, ProjectClouds
 from tests.unit.policy.children import volume, volume_id
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -38,7 +38,7 @@ LIMIT_SECONDS = 180.0
 
 
 @pytest.fixture
-def namespace(site: Site) -> Iterator[Namespace]:
+def namespace(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"policies-{os.urandom(3).hex()}")
     found.create()
     yield found
@@ -52,13 +52,13 @@ def policy(name: str = "nightly", **spec: Any) -> Object:
     return {"apiVersion": GROUP, "kind": VOLUME_BACKUP_POLICY, "metadata": {"name": name}, "spec": {**least, **spec}}
 
 
-class Operator:
+class MinimalOperator:
     """As much of one as a policy needs; its clock begins now, as the API server's does."""
 
     def __init__(self, api: KubeApi, namespace: Namespace) -> None:
         self.api, self.namespace = api, namespace.name
         self.clock = FakeClock(datetime.now(UTC))
-        self.clouds, self.store = FakeClouds(), MemoryStore()
+        self.clouds, self.store = ProjectClouds(), MemoryStore()
         self.clouds.found = [volume(1, "v1"), volume(2, "v2")]
         self.writer = StatusWriter(api, KubeEvents(api, "test"))
         context = FakeContext(
@@ -119,7 +119,7 @@ class Operator:
 
 def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(retention={"keepLast": 1, "failedLast": 1}, rpo="26h", trigger="now"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
     operator.clock.advance(-4 * DAY_SECONDS)  # so that it never gets ahead of the API server's
     found = operator.settle()
     assert found["status"]["lastTrigger"] == "now"
@@ -155,7 +155,7 @@ def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespac
 @pytest.mark.nightly
 def test_a_drill_replaces_the_one_before(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(drill={"interval": "24h", "maxConcurrent": 2}, trigger="first"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
 
     def drills() -> set[str]:
         operator.settle()
@@ -176,7 +176,7 @@ def test_a_drill_replaces_the_one_before(api: KubeApi, namespace: Namespace) -> 
 def test_rpo_goes_on_while_the_cloud_is_away(api: KubeApi, namespace: Namespace) -> None:
     """What it needs for that is in the status, as the API server keeps it."""
     namespace.apply(policy(rpo="26h"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
     made_at = operator.clock.now().replace(microsecond=0)
     operator.clouds.found = [volume(1, "v1", created_at=made_at)]
     found = operator.settle()
@@ -193,7 +193,7 @@ def test_rpo_goes_on_while_the_cloud_is_away(api: KubeApi, namespace: Namespace)
 @pytest.mark.nightly
 def test_failed_ones_go_without_any_rule(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(trigger="1"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
     operator.settle()
     for number in range(2, 6):
         operator.end("Failed")
@@ -208,7 +208,7 @@ def test_failed_ones_go_without_any_rule(api: KubeApi, namespace: Namespace) -> 
 def test_a_status_that_is_lost_makes_nothing_twice(api: KubeApi, namespace: Namespace) -> None:
     """The policy is deleted and made again, as a GitOps tool does."""
     namespace.apply(policy(trigger="now"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
     operator.settle()
     namespace.run("delete", "vbp", "nightly")
     assert len(operator.children()) == 2
@@ -221,7 +221,7 @@ def test_a_status_that_is_lost_makes_nothing_twice(api: KubeApi, namespace: Name
 def test_what_the_api_server_has_against_a_template_is_told(api: KubeApi, namespace: Namespace) -> None:
     """A stranger has the name that is needed."""
     namespace.apply(policy(trigger="now"))
-    operator = Operator(api, namespace)
+    operator = MinimalOperator(api, namespace)
     operator.settle()
     [one, _] = operator.children()
     name = one["metadata"]["name"]
@@ -294,14 +294,14 @@ def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Name
     try:
         claims = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
         namespace.apply(policy(selector=claims))
-        found = Operator(api, namespace).settle()
+        found = MinimalOperator(api, namespace).settle()
         assert condition(found, "Ready")["reason"] == "NothingSelected"
     finally:
         namespace.run("delete", "pv", name, "--wait=false")
 
 
 @pytest.mark.nightly
-def test_the_operator_itself_looks_at_policies(site: Site, namespace: Namespace) -> None:
+def test_the_operator_itself_looks_at_policies(site: RealSite, namespace: Namespace) -> None:
     """The real process: what a person must mend, then what it waits for."""
     running = site.operator({"CINDERBANK_NAMESPACES": namespace.name})
     running.log = site.stage.rig.log(f"operator-{namespace.name}")

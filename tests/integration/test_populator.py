@@ -18,7 +18,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.docs import shell
 from tests.fixtures.namespace import Namespace, Object
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, Site
+from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, RealSite
 
 SECONDS = 240
 POLICY, CLAIM = (
@@ -27,7 +27,7 @@ POLICY, CLAIM = (
 
 
 @pytest.fixture
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     """With a StorageClass of the same name."""
     found = site.namespace(f"new-claims-{os.urandom(3).hex()}")
     kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": found.name}}
@@ -46,7 +46,7 @@ def run_helm(home: Namespace, words: str) -> None:
 
 
 @contextmanager
-def operator(site: Site, home: Namespace, log: Path, *, has_rights: bool) -> Iterator[None]:
+def operator(site: RealSite, home: Namespace, log: Path, *, has_rights: bool) -> Iterator[None]:
     values = f"crds=false,replicas=0,persistentVolumes={json.dumps(has_rights)}"
     run_helm(home, f"install cinderbank deploy/chart --set {values} --set 'namespaces={{{home.name}}}'")
     kubeconfig = site.cluster.kubeconfig_for_service_account(home.name, OPERATOR_ACCOUNT)
@@ -71,7 +71,7 @@ def told(home: Namespace, name: str, reason: str) -> None:
     until(lambda: reason in {each["reason"] for each in home.events(name)}, SECONDS, f"the Event {reason} of {name}")
 
 
-def test_claims_are_watched(site: Site, home: Namespace, tmp_path: Path) -> None:
+def test_claims_are_watched(site: RealSite, home: Namespace, tmp_path: Path) -> None:
     """Claims are listed only where there is a policy, so the first Events prove the watch."""
     claim(home, "early", {})
     with operator(site, home, tmp_path / "log", has_rights=True):
@@ -90,7 +90,9 @@ def test_claims_are_watched(site: Site, home: Namespace, tmp_path: Path) -> None
 
 
 @pytest.mark.nightly
-def test_without_the_rights_they_are_listed_and_nothing_is_logged(site: Site, home: Namespace, tmp_path: Path) -> None:
+def test_without_the_rights_they_are_listed_and_nothing_is_logged(
+    site: RealSite, home: Namespace, tmp_path: Path
+) -> None:
     uid = claim(home, "data", {SELECTED_NODE: "node-1"})
     home.apply(POLICY)
     with operator(site, home, tmp_path / "log", has_rights=False):

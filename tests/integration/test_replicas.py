@@ -19,7 +19,7 @@ from cinderbank.kube.leader_election import LEASE_NAME
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Namespace, Object
 from tests.fixtures.operator_process import ROOT, OperatorProcess
-from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, Stage, backup
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, RealServices, RealSite, backup
 from tests.integration.test_operator_process import LIMIT_SECONDS, VOLUME, metric
 
 pytestmark = pytest.mark.timeout(1200)
@@ -36,7 +36,7 @@ exec "$@"
 
 
 @pytest.fixture(scope="module")
-def site(stage: Stage) -> Site:
+def site(stage: RealServices) -> RealSite:
     """Installed only if it is not yet: this file needs no more than the kinds and the ClusterRole."""
     found = stage.site("a")
     if found.namespace("default").get("clusterrole", f"cinderbank-operator:{OPERATOR_NAMESPACE}") is None:
@@ -45,7 +45,7 @@ def site(stage: Stage) -> Site:
 
 
 @pytest.fixture
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     """The operators are in the namespace that they serve, with the rights that deploy/ gives them there."""
     found = site.namespace(f"replicas-{os.urandom(3).hex()}")
     found.create()
@@ -112,7 +112,7 @@ class _Connection(socketserver.BaseRequestHandler):
 class Replica(OperatorProcess):
     """An operator that finds what the kubelet gives to a Pod."""
 
-    def __init__(self, site: Site, home: Namespace, folder: Path) -> None:
+    def __init__(self, site: RealSite, home: Namespace, folder: Path) -> None:
         self.line = Line(site.cluster.port("kube-apiserver"))
         kubeconfig = site.cluster.kubeconfig_for_service_account(home.name, OPERATOR_ACCOUNT)
         [user] = yaml.safe_load(kubeconfig.read_text())["users"]
@@ -149,7 +149,7 @@ class Replica(OperatorProcess):
 
 
 @pytest.fixture
-def replicas(site: Site, home: Namespace, tmp_path: Path) -> Iterator[tuple[Replica, Replica]]:
+def replicas(site: RealSite, home: Namespace, tmp_path: Path) -> Iterator[tuple[Replica, Replica]]:
     """The first one leads, the second one stands by."""
     first, second = Replica(site, home, tmp_path / "first"), Replica(site, home, tmp_path / "second")
     try:

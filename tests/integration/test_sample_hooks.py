@@ -23,7 +23,7 @@ QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 only_mysql = pytest.mark.parametrize("db", ["mysql"], indirect=True)
 
 
-class Server:
+class DatabaseServer:
     def __init__(self, kind):
         self.kind = kind
 
@@ -52,7 +52,7 @@ class Server:
 
 @pytest.fixture(scope="module", params=["mysql", "mariadb"])
 def db(request):
-    found = Server(request.param)
+    found = DatabaseServer(request.param)
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         Path(folder, "my.cnf").write_text(f"[client]\nsocket={folder}/socket\n")
         patch.setenv("MYSQL_HOME", folder)

@@ -20,7 +20,7 @@ from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.status_writer import apply_status
 from tests.environment import loopback
 from tests.fixtures.namespace import Object
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 from tests.simulation.support.processes import ROOT, environment
 
 LIMIT_MIB = 100
@@ -61,14 +61,14 @@ class Replay:
         self.last[path] = raw, real
 
 
-def stored_bytes(site: Site) -> float:
+def stored_bytes(site: RealSite) -> float:
     """Not from etcd_disk_wal_write_bytes_total, which counts small writes twice (etcd-io/etcd#14506)."""
     text = loopback.request("GET", f"http://127.0.0.1:{site.cluster.port('etcd-client')}/metrics").body.decode()
     [value] = re.findall(r"^etcd_debugging_mvcc_total_put_size_in_bytes (\S+)$", text, re.MULTILINE)
     return float(value)
 
 
-def measure_mib(site: Site, api: KubeApi, recording: Path) -> float:
+def measure_mib(site: RealSite, api: KubeApi, recording: Path) -> float:
     namespace = site.namespace(f"standby-etcd-{os.urandom(3).hex()}")
     namespace.create()
     replay, writes, start_bytes = Replay(api, namespace.name), Counter[str](), 0.0
@@ -86,7 +86,7 @@ def measure_mib(site: Site, api: KubeApi, recording: Path) -> float:
 
 
 @pytest.mark.nightly
-def test_one_update_of_the_largest_standby(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_update_of_the_largest_standby(site: RealSite, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The backups arrive over an hour, which needs more writes than if they came at once."""
     recording = tmp_path / "writes"
     command = [

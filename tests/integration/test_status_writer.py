@@ -25,7 +25,7 @@ from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
 from tests.fakes.kubeconfigs import session_with
 from tests.fixtures.namespace import Namespace, Object, Refused
-from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, RealSite, backup
 
 KIND = "VolumeBackup"
 MEMORY = Memory(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")
@@ -33,14 +33,14 @@ LIMIT_SECONDS = 180.0
 
 
 @pytest.fixture
-def namespace(site: Site) -> Iterator[Namespace]:
+def namespace(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"records-{os.urandom(3).hex()}")
     found.create()
     yield found
     found.delete("namespace", found.name)
 
 
-class Bench:
+class WrittenBackup:
     """One VolumeBackup and what the operator would write to it."""
 
     def __init__(self, api: KubeApi, namespace: Namespace, name: str = "one") -> None:
@@ -77,7 +77,7 @@ def again[T](do: Callable[[], T]) -> T:
     return do()
 
 
-def removed(bench: Bench) -> KubeRecords:
+def removed(bench: WrittenBackup) -> KubeRecords:
     records = bench.records()
     records.remove_finalizer()
     return records
@@ -88,7 +88,7 @@ def report(phase: Phase = Phase.SNAPSHOTTING, message: str = "") -> RunReport:
 
 
 def test_status_is_ours_and_nothing_else_is_touched(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     before = bench.read()
     bench.records().remember(MEMORY, report())
     after = bench.read()
@@ -104,7 +104,7 @@ def test_status_is_ours_and_nothing_else_is_touched(api: KubeApi, namespace: Nam
 
 
 def test_what_is_no_longer_told_goes_away(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     more = (Condition("Ready", "False", "Working", ""), Condition("Banked", "False", "NotYet", ""))
     records = bench.records()
     records.remember(MEMORY, RunReport(Phase.SNAPSHOTTING, more))
@@ -114,7 +114,7 @@ def test_what_is_no_longer_told_goes_away(api: KubeApi, namespace: Namespace) ->
 
 
 def test_an_old_view_gets_a_conflict(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     first, second = bench.records(), bench.records()
     first.remember(MEMORY, report())
     with pytest.raises(Conflict):
@@ -130,7 +130,7 @@ def test_an_old_view_gets_a_conflict(api: KubeApi, namespace: Namespace) -> None
 
 
 def test_a_changed_spec_is_a_conflict_too(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     records = bench.records()
     namespace.run("patch", "vbk", bench.name, "--type=merge", "-p", '{"spec":{"hold":true}}')
     with pytest.raises(Conflict):
@@ -138,7 +138,7 @@ def test_a_changed_spec_is_a_conflict_too(api: KubeApi, namespace: Namespace) ->
 
 
 def test_equal_status_is_not_written_again(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     bench.records().publish(MEMORY, report())
     version = bench.read()["metadata"]["resourceVersion"]
     bench.records().publish(MEMORY, report())
@@ -146,7 +146,7 @@ def test_equal_status_is_not_written_again(api: KubeApi, namespace: Namespace) -
 
 
 def test_the_finalizer_comes_and_goes_beside_others(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     namespace.run("patch", "vbk", bench.name, "--type=merge", "-p", '{"metadata":{"finalizers":["other.io/x"]}}')
     bench.records().add_finalizer()
     bench.records().add_finalizer()
@@ -159,7 +159,7 @@ def test_the_finalizer_comes_and_goes_beside_others(api: KubeApi, namespace: Nam
 
 
 def test_the_last_finalizer_lets_the_object_go(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     again(lambda: bench.records().add_finalizer())
     namespace.delete("vbk", bench.name)
     records = again(lambda: removed(bench))
@@ -168,7 +168,7 @@ def test_the_last_finalizer_lets_the_object_go(api: KubeApi, namespace: Namespac
 
 
 def test_nothing_is_ever_created(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     records = bench.records()
     namespace.delete("vbk", bench.name)
     namespace.wait_gone("vbk", bench.name, seconds=LIMIT_SECONDS)
@@ -181,7 +181,7 @@ def test_nothing_is_ever_created(api: KubeApi, namespace: Namespace) -> None:
 
 
 def test_a_re_created_object_is_not_taken_for_the_first(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     raw = bench.read()
     namespace.delete("vbk", bench.name)
     namespace.wait_gone("vbk", bench.name, seconds=LIMIT_SECONDS)
@@ -223,7 +223,7 @@ def test_lists_come_in_chunks_and_whole(api: KubeApi, namespace: Namespace, monk
 
 
 def test_equal_events_are_one(api: KubeApi, namespace: Namespace) -> None:
-    bench = Bench(api, namespace)
+    bench = WrittenBackup(api, namespace)
     bench.events.start()
     records = bench.records()
     for _ in range(50):
@@ -249,7 +249,7 @@ def test_no_answer_is_unavailable() -> None:
             lost.get(object_path(KIND, "default", "one"))
 
 
-def test_what_a_deleted_namespace_left_is_remembered_until_it_is_gone(site: Site, api: KubeApi) -> None:
+def test_what_a_deleted_namespace_left_is_remembered_until_it_is_gone(site: RealSite, api: KubeApi) -> None:
     """In the operator's own namespace. The cloud is in memory."""
     clock = FakeClock(datetime.now(UTC))
     cloud = FakeCloud(clock, Faults())

@@ -4,12 +4,12 @@ import os
 
 from cinderbank.kube.paths import kind_path
 from tests.fixtures.cloud import until
-from tests.fixtures.site import Site
+from tests.fixtures.site import RealSite
 from tests.ui import samples
 from tests.ui.command import command, store, user
 
 
-def test_it_follows_the_cluster_with_the_rights_of_the_user(site: Site) -> None:
+def test_it_follows_the_cluster_with_the_rights_of_the_user(site: RealSite) -> None:
     namespace = site.namespace(f"ui-{os.urandom(4).hex()}")
     namespace.create()
     first = store(site.cluster, namespace.name, samples.point("first", 2))
@@ -39,7 +39,7 @@ def test_it_follows_the_cluster_with_the_rights_of_the_user(site: Site) -> None:
     namespace.delete("namespace", namespace.name)
 
 
-def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site: Site) -> None:
+def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site: RealSite) -> None:
     """The plan of a rollback needs an operator: tests/ui/life.py and tests/e2e/test_ui.py have the rest of it."""
     namespace = site.namespace(f"ui-{os.urandom(4).hex()}")
     namespace.create()

@@ -3,7 +3,7 @@
 from collections.abc import Generator
 
 from tests.model import families, rolls
-from tests.model.place import Place, Violation
+from tests.model.place import ModelLocation, Violation
 from tests.model.store import Intent, Key, Manifest, Request, Seal, is_ok, manifest_key, volume_of
 
 Actor = Generator[Request]
@@ -12,7 +12,7 @@ PACK, HASHES = 50, 99
 """The numbers of these objects in an attempt."""
 
 
-def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1) -> Actor:
+def writer(place: ModelLocation, session: int, bases: tuple[int, ...], attempt: int = 1) -> Actor:
     """W1 to W7. `bases` were chosen a while ago; an intent that is there already says its own."""
     store = place.store
     yield Request("GET", "tomb", session)
@@ -47,7 +47,7 @@ def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1)
 
 
 def _store(
-    place: Place, session: int, attempt: int, pin: int, borrowed: list[Chain], hints: set[Key]
+    place: ModelLocation, session: int, attempt: int, pin: int, borrowed: list[Chain], hints: set[Key]
 ) -> Generator[Request, None, bool]:
     """W3 and W4; False when it gave up."""
     store = place.store
@@ -83,7 +83,7 @@ def _store(
     return True
 
 
-def _lent(place: Place, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
+def _lent(place: ModelLocation, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
     """W2: what a base lends. Its block hashes are added to `hints`, whether they exist or not."""
     store = place.store
     manifest = yield from backup_manifest(place, base)
@@ -99,7 +99,7 @@ def _lent(place: Place, base: int, hints: set[Key]) -> Generator[Request, None, 
     return found
 
 
-def backup_manifest(place: Place, session: int) -> Generator[Request, None, Manifest | None]:
+def backup_manifest(place: ModelLocation, session: int) -> Generator[Request, None, Manifest | None]:
     """None unless it is a backup: no roll calls it over, it is sealed, and has no tomb."""
     store, rules = place.store, place.protocol
     if rules.base_must_not_be_called_over:
@@ -122,7 +122,7 @@ def backup_manifest(place: Place, session: int) -> Generator[Request, None, Mani
     return manifest
 
 
-def _to_be_sealed(place: Place, session: int) -> Generator[Request, None, Manifest | None]:
+def _to_be_sealed(place: ModelLocation, session: int) -> Generator[Request, None, Manifest | None]:
     """W5, about the manifest that is there: it may be that of another attempt."""
     store, rules = place.store, place.protocol
     yield Request("GET", "manifest", session)
@@ -143,7 +143,7 @@ def _to_be_sealed(place: Place, session: int) -> Generator[Request, None, Manife
     return manifest
 
 
-def _seal(place: Place, session: int, manifest: Manifest) -> Actor:
+def _seal(place: ModelLocation, session: int, manifest: Manifest) -> Actor:
     store, rules, bank = place.store, place.protocol, place.bank
     yield Request("PUT", "seal", session)
     store.answered(lambda: store.create(Key("seal", session), Seal(manifest)))
@@ -168,7 +168,7 @@ def _seal(place: Place, session: int, manifest: Manifest) -> Actor:
     store.answered(lambda: store.delete(Key("intent", session)))
 
 
-def close_intent(place: Place, session: int) -> Actor:
+def close_intent(place: ModelLocation, session: int) -> Actor:
     """S2."""
     store = place.store
     yield Request("GET", "intent", session)
@@ -177,7 +177,7 @@ def close_intent(place: Place, session: int) -> Actor:
         store.answered(lambda: store.put(Key("intent", session), Intent(0, (), is_closed=True)))
 
 
-def reader(place: Place, session: int, backup: int) -> Actor:
+def reader(place: ModelLocation, session: int, backup: int) -> Actor:
     """A restore: as long as its pin was never taken away it finds every chunk."""
     store = place.store
     pin = Key("intent", session)

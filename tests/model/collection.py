@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from tests.model import families, rolls
 from tests.model.actors import Actor
 from tests.model.deletion import delete
-from tests.model.place import Place
+from tests.model.place import ModelLocation
 from tests.model.store import (
     VOID,
     VOLUMES,
@@ -56,7 +56,7 @@ class Collection:
     """One run. `breaks_percent`: which share of the open sessions is taken for dead (any moment may
     be the wrong one); `page_rows`: how many keys a page of a LIST holds."""
 
-    def __init__(self, place: Place, breaks_percent: int = 20, page_rows: int = 3) -> None:
+    def __init__(self, place: ModelLocation, breaks_percent: int = 20, page_rows: int = 3) -> None:
         self.place = place
         self.store = place.store
         self.rules = place.protocol

@@ -1,12 +1,12 @@
 """Copies the model's bank as any tool might, and repairs an incomplete copy."""
 
 from tests.model.actors import Actor
-from tests.model.place import Place, Violation
+from tests.model.place import ModelLocation, Violation
 from tests.model.settling import collection_at
 from tests.model.store import Key, Request, Roll, Seal, is_ok
 
 
-def copier(source: Place, target: Place, passes: int, *, overwrites: bool) -> Actor:
+def copier(source: ModelLocation, target: ModelLocation, passes: int, *, overwrites: bool) -> Actor:
     """Each pass lists the source and copies what is missing, or different, in any order."""
     for _ in range(passes):
         there = set(source.backups())
@@ -23,7 +23,7 @@ def copier(source: Place, target: Place, passes: int, *, overwrites: bool) -> Ac
     target.original = None
 
 
-def _copy_once(source: Place, target: Place, *, overwrites: bool) -> Actor:
+def _copy_once(source: ModelLocation, target: ModelLocation, *, overwrites: bool) -> Actor:
     ours, theirs = source.store, target.store
     yield Request("LIST", "everything")
     keys = list(ours.objects)
@@ -45,7 +45,7 @@ def _copy_once(source: Place, target: Place, *, overwrites: bool) -> Actor:
         theirs.put(key, value)
 
 
-def repairer(place: Place) -> Actor:
+def repairer(place: ModelLocation) -> Actor:
     """`bank repair`: a whole manifest without an OK seal gets one."""
     store = place.store
     for session in sorted({k.session for k in store.objects if k.kind.startswith("manifest")}):

@@ -5,16 +5,16 @@ from functools import partial
 
 from tests.model import rolls
 from tests.model.actors import Actor, close_intent
-from tests.model.place import Place
+from tests.model.place import ModelLocation
 from tests.model.store import VOLUMES, Key, Request, Tomb, is_ok, volume_of
 
 
-def delete(place: Place, session: int, rows: int = 3) -> Actor:
+def delete(place: ModelLocation, session: int, rows: int = 3) -> Actor:
     """A user's wish. Its caller repeats it until it ends."""
     return delete_all(place, [session], rows)
 
 
-def delete_all(place: Place, sessions: list[int], rows: int = 3) -> Actor:
+def delete_all(place: ModelLocation, sessions: list[int], rows: int = 3) -> Actor:
     """Each step ends for all sessions before the next begins. Only a place with families gets more than one."""
     first = sessions if place.protocol.batch_puts_all_tombs_first else sessions[:1]
     late = sessions[len(first) :]
@@ -37,7 +37,7 @@ def delete_all(place: Place, sessions: list[int], rows: int = 3) -> Actor:
         place.store.put(Key("tomb", session), Tomb.ROLLED)
 
 
-def _put_tomb(place: Place, session: int) -> Generator[Request, None, bool]:
+def _put_tomb(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
     """False if the session has a tomb and a roll already."""
     store, volume = place.store, volume_of(session)
     yield Request("GET", "tomb", session)
@@ -52,7 +52,7 @@ def _put_tomb(place: Place, session: int) -> Generator[Request, None, bool]:
     return True
 
 
-def _end(place: Place, sessions: list[int]) -> Actor:
+def _end(place: ModelLocation, sessions: list[int]) -> Actor:
     store = place.store
     for session in sessions:
         yield Request("GET", "seal", session)
@@ -67,7 +67,7 @@ def _end(place: Place, sessions: list[int]) -> Actor:
             store.delete(Key("intent", session))
 
 
-def _note_families(place: Place, sessions: set[int], rows: int) -> Generator[Request, None, bool]:
+def _note_families(place: ModelLocation, sessions: set[int], rows: int) -> Generator[Request, None, bool]:
     """As `_note`, with one roll for each family."""
     store = place.store
     found = yield from rolls.make_for_families(place, sessions, rows)
@@ -84,7 +84,7 @@ def _note_families(place: Place, sessions: set[int], rows: int) -> Generator[Req
     return not (yield from rolls.list_tombs(place, volumes, rows)) - tombs
 
 
-def _note(place: Place, session: int, rows: int) -> Generator[Request, None, bool]:
+def _note(place: ModelLocation, session: int, rows: int) -> Generator[Request, None, bool]:
     """D2 and D3; False: again, because another backup of the volume was deleted meanwhile."""
     store, rules, volume = place.store, place.protocol, volume_of(session)
     made = yield from rolls.make(place, volume, {session}, rows)
@@ -103,7 +103,7 @@ def _note(place: Place, session: int, rows: int) -> Generator[Request, None, boo
     return not (yield from rolls.list_tombs(place, {volume}, rows)) - tombs
 
 
-def discard(place: Place, session: int, rows: int = 3) -> Actor:
+def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
     """An operator ends a session of its own. What never lent anything goes at once."""
     store, rules = place.store, place.protocol
     yield Request("LIST", "chunk", session)
@@ -133,7 +133,7 @@ def discard(place: Place, session: int, rows: int = 3) -> Actor:
         store.answered(lambda chunk=chunk: place.free(chunk))  # type: ignore[misc]
 
 
-def _may_have_lent(place: Place, session: int) -> Generator[Request, None, bool]:
+def _may_have_lent(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
     """By what is there: a seal, a manifest, or a roll that calls it over."""
     store, rules = place.store, place.protocol
     if rules.discard_looks_for_a_seal:

@@ -7,10 +7,10 @@ from tests.model.actors import Actor, reader, writer
 from tests.model.collection import Collection
 from tests.model.copying import repairer
 from tests.model.deletion import delete, delete_all, discard
-from tests.model.place import Place
+from tests.model.place import ModelLocation
 from tests.model.protocol import Protocol
 from tests.model.settling import collection_at
-from tests.model.store import Key, Request, Store, volume_of
+from tests.model.store import Key, ModelStore, Request, volume_of
 
 
 class Player:
@@ -38,11 +38,11 @@ class Player:
             self.step()
 
 
-class Stage:
+class DirectedModel:
     """A store without surprises, and actors on it; every step is checked (Violation)."""
 
-    def __init__(self, protocol: Protocol, kind: type[Store] = Store, *, has_families=False, seed=0) -> None:
-        self.place = Place(kind(random.Random(seed), loses_answers=False), protocol, has_families=has_families)
+    def __init__(self, protocol: Protocol, kind: type[ModelStore] = ModelStore, *, has_families=False, seed=0) -> None:
+        self.place = ModelLocation(kind(random.Random(seed), loses_answers=False), protocol, has_families=has_families)
 
     def play(self, actor: Actor) -> Player:
         return Player(actor, self.place.check)
@@ -90,9 +90,9 @@ class Stage:
     def collect(self, breaks_percent: int = 0) -> None:
         self.collection(breaks_percent).finish()
 
-    def half_copy(self, *sessions: int) -> Stage:
+    def half_copy(self, *sessions: int) -> DirectedModel:
         """Another place, to which only the objects of these sessions have been copied, with rolls and links."""
-        copy = Stage(self.place.protocol, has_families=self.place.has_families)
+        copy = DirectedModel(self.place.protocol, has_families=self.place.has_families)
         copy.place.original = self.place
         for key, value in self.place.store.objects.items():
             if key.session in sessions or key.kind.startswith(("roll", "link")):

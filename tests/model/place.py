@@ -4,7 +4,7 @@ import random
 from dataclasses import dataclass, field
 
 from tests.model.protocol import Protocol
-from tests.model.store import VOID, Key, Store, is_ok
+from tests.model.store import VOID, Key, ModelStore, is_ok
 
 
 class Violation(AssertionError):
@@ -12,10 +12,10 @@ class Violation(AssertionError):
 
 
 @dataclass
-class Place:
+class ModelLocation:
     """What all actors at one place share."""
 
-    store: Store
+    store: ModelStore
     protocol: Protocol
     started: list[int] = field(default_factory=list)
     """Sessions that somebody may go on with, also while the first process is not quite dead."""
@@ -34,7 +34,7 @@ class Place:
     """Counts how often this place was emptied."""
     cut_off: set[int] = field(default_factory=set)
     """Sessions that were open when the place was emptied: they may end in any way."""
-    original: Place | None = None
+    original: ModelLocation | None = None
     """While a copy is under way: the place that has everything."""
     freed: set[Key] = field(default_factory=set)
     """Chunks that somebody deleted here."""
@@ -92,7 +92,7 @@ class Place:
         if missing:
             raise Violation(f"backup {session} has lost {missing}")
 
-    def _check_freed(self, original: Place) -> None:
+    def _check_freed(self, original: ModelLocation) -> None:
         for session in original.backups():
             manifest = original.store.manifest(session)
             if manifest is not None and session not in self.deleted | self.cut_off:
@@ -101,5 +101,5 @@ class Place:
                     raise Violation(f"the copy freed {gone}, which backup {session} needs")
 
 
-def manifest_lost(place: Place, session: int) -> bool:
+def manifest_lost(place: ModelLocation, session: int) -> bool:
     return any(k.session == session and k.kind.startswith("manifest") for k in place.lost)

@@ -5,7 +5,7 @@ from collections import defaultdict
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from tests.model.store import Store
+from tests.model.store import ModelStore
 
 REPLICAS = 3
 MAX_LAG_DAYS = 7
@@ -18,7 +18,7 @@ class Update(NamedTuple):
     """The day on which each replica gets it."""
 
 
-class ReplicatedStore(Store):
+class ReplicatedStore(ModelStore):
     """Each page comes from any replica, which shows the newest update of each key that it has got, as in Swift."""
 
     has_stale_listings = True

@@ -3,16 +3,16 @@
 from collections.abc import Generator, Set
 
 from tests.model.families import family_of
-from tests.model.place import Place
+from tests.model.place import ModelLocation
 from tests.model.store import Key, Request, Roll, volume_of
 
 
-def read_all(place: Place, volume: int) -> Generator[Request, None, dict[Key, Roll]]:
+def read_all(place: ModelLocation, volume: int) -> Generator[Request, None, dict[Key, Roll]]:
     """Those of the volume's family."""
     return (yield from read_at(place, (yield from family_of(place, volume))))
 
 
-def read_at(place: Place, volumes: Set[int]) -> Generator[Request, None, dict[Key, Roll]]:
+def read_at(place: ModelLocation, volumes: Set[int]) -> Generator[Request, None, dict[Key, Roll]]:
     found = {}
     for volume in sorted(volumes):
         yield Request("LIST", "roll")
@@ -23,7 +23,7 @@ def read_at(place: Place, volumes: Set[int]) -> Generator[Request, None, dict[Ke
     return found
 
 
-def make_for_families(place: Place, deleted: Set[int], rows: int):
+def make_for_families(place: ModelLocation, deleted: Set[int], rows: int):
     """D2 as F4 has it, with shared listings. Returns name, roll and older rolls for each family, all their volumes, and
     the tombs that they know. None: begin again."""
     rules, store = place.protocol, place.store
@@ -57,7 +57,7 @@ def make_for_families(place: Place, deleted: Set[int], rows: int):
 
 
 def make(
-    place: Place, volume: int, deleted: Set[int], rows: int = 3
+    place: ModelLocation, volume: int, deleted: Set[int], rows: int = 3
 ) -> Generator[Request, None, tuple[Roll, list[Key], set[int]] | None]:
     """The roll, the older ones that it takes the place of, the tombs that it knows. None: begin again."""
     rules, store = place.protocol, place.store
@@ -84,12 +84,12 @@ def make(
     return Roll(frozenset(known - tombs), frozenset(over)), list(older), tombs
 
 
-def list_tombs(place: Place, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
+def list_tombs(place: ModelLocation, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
     keys = yield from place.store.listed("tomb", rows)
     return {key.session for key in keys if volume_of(key.session) in volumes}
 
 
-def _writers(place: Place, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
+def _writers(place: ModelLocation, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
     """Of these volumes. One whose intent is gone when it is read has a manifest by now, or is over."""
     found = set()
     for key in (yield from place.store.listed("intent", rows)):

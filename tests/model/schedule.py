@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from tests.model.actors import Actor, reader, writer
 from tests.model.copying import copier, repairer
 from tests.model.deletion import delete, delete_all, discard
-from tests.model.place import Place, Violation
+from tests.model.place import ModelLocation, Violation
 from tests.model.protocol import PROTOCOL, Protocol
 from tests.model.replicas import MAX_LAG_DAYS, REPLICAS, ReplicatedStore
 from tests.model.settling import SETTLING_DAYS, collection_at
-from tests.model.store import THIRD_VOLUME, Key, Store, volume_of
+from tests.model.store import THIRD_VOLUME, Key, ModelStore, volume_of
 
 STEPS = 600
 MOST_ACTORS = 7
@@ -40,9 +40,9 @@ class Schedule:
     def __init__(self, seed: int, protocol: Protocol = PROTOCOL, *, longest_copy_days: int = LONGEST_COPY_DAYS) -> None:
         self._chance = random.Random(seed)
         self.story = self._chance.choice(("one place", "one place", "a loss", "a copy", "brought back"))
-        self.places = [Place(Store(self._chance), protocol)]
+        self.places = [ModelLocation(ModelStore(self._chance), protocol)]
         if self.story in ("a copy", "brought back"):
-            self.places.append(Place(Store(self._chance), protocol))
+            self.places.append(ModelLocation(ModelStore(self._chance), protocol))
         for place in self.places:
             place.has_patches, place.patching = seed % 4 == 2, random.Random(seed)
         self._processes: list[Process] = []
@@ -52,7 +52,7 @@ class Schedule:
         self._copy_from = self._chance.randrange(STEPS // 8, STEPS // 2)
 
     @property
-    def home(self) -> Place:
+    def home(self) -> ModelLocation:
         return self.places[0]
 
     def run(self, steps: int = STEPS) -> int:
@@ -109,7 +109,7 @@ class Schedule:
         elif self.story == "a loss":
             self._lose()
 
-    def _copy(self, source: Place, target: Place) -> None:
+    def _copy(self, source: ModelLocation, target: ModelLocation) -> None:
         target.original = source
         passes = self._chance.choice((1, 1, 2, 3))
         actor = copier(source, target, passes, overwrites=self._chance.random() < 0.5)
@@ -142,7 +142,7 @@ class Schedule:
             self.home.lost.add(lost)
             store.delete(lost)
 
-    def _begin(self, place: Place) -> None:
+    def _begin(self, place: ModelLocation) -> None:
         if place is self.home:
             kind = self._chance.choice(self.kinds)
         elif self.story == "brought back" or not (place.original or place.copied):
@@ -158,7 +158,7 @@ class Schedule:
             pace = self._chance.choice(PACES)
             self._processes.append(Process(actor, pace, kind, session if is_writer else None))
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         """Which session it is about, if any; None when there is none to do this with."""
         if kind in ("delete", "discard") and place.original is not None:
             return None
@@ -172,7 +172,7 @@ class Schedule:
             return self._chance.getrandbits(40)
         return self._chance.choice(sessions) if sessions else None
 
-    def _actor(self, place: Place, kind: str, session: int) -> Actor:
+    def _actor(self, place: ModelLocation, kind: str, session: int) -> Actor:
         rows = self._chance.choice((2, 4, 8))
         if kind == "writer":
             place.started.append(session)
@@ -194,7 +194,7 @@ class Schedule:
             return copier(self.home, place, 1, overwrites=self._chance.random() < 0.5)
         return collection_at(place, page_rows=rows).run()
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         same = [s for s in place.backups() if volume_of(s) == volume_of(session) and s != session]
         return tuple(self._chance.sample(same, min(len(same), self._chance.randint(0, 2))))
 
@@ -265,7 +265,7 @@ class StaleSchedule(Schedule):
         self.places = [self.home]
         self.home.store = ReplicatedStore(self._chance)
 
-    def _begin(self, place: Place) -> None:
+    def _begin(self, place: ModelLocation) -> None:
         """The state of the replicas changes often. Most actors end at once, so that a week has room for several."""
         levels = self._chance.choice(((0,), (100,), (0, 50, 100, 100)))
         place.store.late_percents = tuple(self._chance.choice(levels) for _ in range(REPLICAS))
@@ -274,17 +274,17 @@ class StaleSchedule(Schedule):
         if len(self._processes) > running and self._chance.random() < 0.7:
             self._finish(self._processes.pop().actor)
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         """Retention deletes the backups that new ones are based on."""
         session = super()._session(place, kind)
         if kind == "delete" and session is not None:
             return self._chance.choice(self._newest(place, session, 2))
         return session
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         return tuple(each for each in self._newest(place, session, 1) if each != session)
 
-    def _newest(self, place: Place, session: int, count: int) -> list[int]:
+    def _newest(self, place: ModelLocation, session: int, count: int) -> list[int]:
         """The newest backups of the session's volume."""
         backups = set(place.backups())
         return [each for each in place.started if each in backups and volume_of(each) == volume_of(session)][-count:]
@@ -320,27 +320,27 @@ class FamilySchedule(Schedule):
                 if self._chance.random() < share:
                     store.delete(key)
 
-    def _begin(self, place: Place) -> None:
+    def _begin(self, place: ModelLocation) -> None:
         """Half of the actors end at once: with more requests each, few would end otherwise."""
         running = len(self._processes)
         super()._begin(place)
         if len(self._processes) > running and self._processes[-1].kind != "copy again" and self._chance.random() < 0.5:
             self._finish(self._processes.pop().actor)
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         session = super()._session(place, kind)
         if kind == "writer" and self._chance.random() < 1 / 3:
             return session + THIRD_VOLUME
         return session
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         own = super()._bases(place, session)
         others = [each for each in place.backups() if volume_of(each) != volume_of(session)]
         if others and (not own or self._chance.random() < 0.2):
             return (self._chance.choice(others),)
         return own
 
-    def _actor(self, place: Place, kind: str, session: int) -> Actor:
+    def _actor(self, place: ModelLocation, kind: str, session: int) -> Actor:
         if kind != "delete":
             return super()._actor(place, kind, session)
         others = [each for each in place.backups() if each != session]

@@ -99,7 +99,7 @@ def is_ok(seal: object) -> bool:
 LATE_PERCENT = 8
 
 
-class Store:
+class ModelStore:
     """`late`: requests whose sender got no answer, and whose effect lands when the schedule says so."""
 
     has_stale_listings = False

@@ -32,7 +32,7 @@ from tests.environment.rig import Rig
 from tests.fakes.context import FakeContext
 from tests.fakes.many_backups import numbered, seal_one
 from tests.fixtures.namespace import Namespace
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 PAGE = 1000
 """Rows of one LIST of S3."""
@@ -111,7 +111,7 @@ def main() -> None:
     parser.add_argument("--sites", type=int, default=3)
     parser.add_argument("--entries", type=int, nargs="+", default=[1000, 10_000])
     options = parser.parse_args()
-    site = Stage(Rig.open()).site("a")
+    site = RealServices(Rig.open()).site("a")
     site.install()
     home = site.namespace(f"scale-{os.urandom(3).hex()}")
     home.create()

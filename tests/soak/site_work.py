@@ -10,7 +10,7 @@ from tests.environment.openstack.volumes import nfs_file
 from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.cloud import GIB, MIB, until
 from tests.fixtures.namespace import GROUP, TERMINAL, Namespace, Object, condition, phase_of
-from tests.fixtures.site import Site, backup, restore
+from tests.fixtures.site import RealSite, backup, restore
 from tests.soak.ledger import Entry, Ledger, State
 
 LIMIT_SECONDS = 900.0
@@ -26,7 +26,7 @@ class SiteWork:
 
     def __init__(
         self,
-        site: Site,
+        site: RealSite,
         namespace: Namespace,
         shell: BankShell,
         ledger: Ledger,

@@ -20,7 +20,7 @@ from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.gate import Gate
 from tests.fixtures.namespace import Namespace
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 from tests.soak.audit import audit_bank, audit_trace
 from tests.soak.ledger import Ledger
 from tests.soak.site_work import LIMIT_SECONDS, SiteWork
@@ -47,8 +47,8 @@ def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
 
 
 def soak(
-    stage: Stage,
-    sites: Mapping[str, tuple[Site, Namespace]],
+    stage: RealServices,
+    sites: Mapping[str, tuple[RealSite, Namespace]],
     prefix: str,
     folder: Path,
     *,
@@ -102,7 +102,7 @@ def soak(
     return ledger
 
 
-def _keys(stage: Stage, prefix: str, letter: str) -> Keys:
+def _keys(stage: RealServices, prefix: str, letter: str) -> Keys:
     store = rig_s3.store(stage.rig, rig_s3.chosen())
     if letter == "a" or store.server != rig_s3.MINIO:
         return store.keys
@@ -110,7 +110,7 @@ def _keys(stage: Stage, prefix: str, letter: str) -> Keys:
     return rig_s3.restricted_keys(store, policy)
 
 
-def _volumes(site: Site) -> list[str]:
+def _volumes(site: RealSite) -> list[str]:
     """Two, small and mostly empty: what counts here is how often, not how much."""
     head = random.Random(0).randbytes(MIB)
     return [site.cloud.make_volume(f"soak-{number}", Content(1, 10, number, head)) for number in range(2)]

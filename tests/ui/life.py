@@ -26,7 +26,7 @@ from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402
 from tests.simulation.support.cluster import copied  # noqa: E402
-from tests.simulation.support.site import Site  # noqa: E402
+from tests.simulation.support.site import SimulatedSite  # noqa: E402
 from tests.simulation.support.team import Team  # noqa: E402
 
 KINDS = ("BackupBank", "VolumeBackup", "VolumeRestore", "BankCheck", "VolumeBackupPolicy", "RecoveryPoint")
@@ -42,7 +42,7 @@ class Page:
     """The claims had the data `first` and `second` in two runs of their policy, and have `live` now."""
 
     def __init__(self, folder):
-        self.site = Site(clock, random.Random(1), folder)
+        self.site = SimulatedSite(clock, random.Random(1), folder)
         self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
         self.site.cloud.quotas[""]["volumes"] = 100
         self.lacks, self.loses_answer = None, False

@@ -10,7 +10,7 @@ import pytest
 from cinderbank.app import Operator
 from cinderbank.config import Settings
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, key_of
-from tests.unit.test_one_backup import VOLUME, Cluster
+from tests.unit.test_one_backup import VOLUME, NotifyingKube
 
 NOT_OBSERVERS = {
     *(
@@ -51,7 +51,7 @@ SPECS = {
 def build(tmp_path):
     def build():
         settings = Settings(namespaces=("team",), listen_port=0, listen_address="127.0.0.1")
-        operator = Operator(settings, Cluster(), tmp_path, threading.Event())
+        operator = Operator(settings, NotifyingKube(), tmp_path, threading.Event())
         operator._probes._server.server_close()
         return operator
 
@@ -90,7 +90,7 @@ def test_every_component_with_state_is_told_to_forget(build, monkeypatch):
     for each in {type(each) for each in stateful(build()) if hasattr(each, "forget")}:
         monkeypatch.setattr(each, "forget", spy(each.forget))
     operator = build()
-    operator._on_deleted(key_of(Cluster().add(VOLUME_BACKUP, "one", {})))
+    operator._on_deleted(key_of(NotifyingKube().add(VOLUME_BACKUP, "one", {})))
     left_out = sorted({type(each).__name__ for each in stateful(operator) if id(each) not in told})
     assert told and not left_out, f"add {left_out} to Operator._observers, or with a reason to NOT_OBSERVERS"
 

@@ -29,7 +29,7 @@ SECONDS = 300
 VOLUME = "11111111-2222-4333-8444-555555555555"
 
 
-class Cluster(FakeKube):
+class NotifyingKube(FakeKube):
     """Says when the backup has ended."""
 
     def __init__(self) -> None:
@@ -58,10 +58,10 @@ def store() -> Iterator[S3Server]:
 
 
 @pytest.fixture
-def cluster(store: S3Server) -> Iterator[Cluster]:
+def cluster(store: S3Server) -> Iterator[NotifyingKube]:
     """With all that a backup needs: two Secrets and a BackupBank that was validated."""
     with SmallCloud([VOLUME]) as cloud:
-        cluster = Cluster()
+        cluster = NotifyingKube()
         cluster.secret("openstack", {CLOUDS_YAML: json.dumps(cloud.clouds_yaml())})
         cluster.secret("s3", {ACCESS_KEY_ID: CREDENTIALS.access_key, SECRET_ACCESS_KEY: CREDENTIALS.secret_key})
         s3 = {"endpoint": store.url, "bucket": BUCKET, "credentialsSecretRef": {"name": "s3"}, "addressing": "Path"}
@@ -71,7 +71,7 @@ def cluster(store: S3Server) -> Iterator[Cluster]:
 
 
 def test_an_event_leads_to_a_sealed_backup(
-    cluster: Cluster, store: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cluster: NotifyingKube, store: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, map(os.path.abspath, sys.path))))
     settings = Settings(namespaces=("team",), listen_port=0, listen_address="127.0.0.1")

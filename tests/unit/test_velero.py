@@ -10,7 +10,7 @@ from cinderbank.jobs.job import TRANSFER
 from cinderbank.kube.jobs import KubeJobs
 from tests.fakes.context import FakeContext
 from tests.fakes.kube import FakeKube
-from tests.unit.kube.test_jobs import ACCESS, JOB, KEY, REQUEST, SECRETS, Cluster
+from tests.unit.kube.test_jobs import ACCESS, JOB, KEY, REQUEST, SECRETS, KubeWithPodTemplate
 
 
 def is_excluded(raw):
@@ -18,7 +18,7 @@ def is_excluded(raw):
 
 
 def test_a_job_with_its_pod_and_its_secret():
-    cluster = Cluster()
+    cluster = KubeWithPodTemplate()
     with closing(KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None)) as jobs:
         jobs.of(KEY, ACCESS).start(REQUEST)
     job = cluster.objects[JOB]

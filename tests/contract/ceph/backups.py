@@ -36,7 +36,7 @@ def _meter(size_bytes: int, meanwhile: Hook = lambda: None) -> ProgressMeter:
     return ProgressMeter(size_bytes, lambda _: meanwhile(), clock=lambda: 0.0)
 
 
-class Backups:
+class CephBackups:
     """Restores, comparisons and `content` refer to the backup that was begun last."""
 
     def __init__(self, folder: Path) -> None:

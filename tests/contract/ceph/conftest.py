@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.clusters import RELEASE, Ceph, OwnCeph, SharedCeph
 from tests.contract.ceph.images import Pools, own_pools
 from tests.environment import ceph_cluster
@@ -34,7 +34,7 @@ def pools(ceph: Ceph, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pool
 
 
 @pytest.fixture
-def backups(tmp_path: Path) -> Iterator[Backups]:
-    created = Backups(tmp_path)
+def backups(tmp_path: Path) -> Iterator[CephBackups]:
+    created = CephBackups(tmp_path)
     with closing(created.store):
         yield created

@@ -11,7 +11,7 @@ from cinderbank.errors import Unsupported
 from cinderbank.facts import DELTA_NOT_USED
 from tests.contract.ceph.images import OBJECT, ORDER, SIZE, Volume, name_of
 from tests.contract.ceph.test_transport import FIRST, filled
-from tests.contract.ceph.test_update import Standby
+from tests.contract.ceph.test_update import CephStandby
 
 
 def cloned(source, **options):
@@ -103,7 +103,7 @@ def test_holes_are_found_through_ancestors_with_other_object_sizes(backups, sour
 
 def test_a_standby_starts_from_a_clone_and_survives_its_flattening(backups, source, pools):
     clone, target = cloned(source)
-    standby = Standby(backups, clone)
+    standby = CephStandby(backups, clone)
     standby.next = replace(standby.next, target=target)
     assert [standby.update(sequence).compared_all for sequence in (1, 2)] == [True, False]
     assert pools.admin("object_count", *clone.path) == 4

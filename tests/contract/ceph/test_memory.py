@@ -9,13 +9,13 @@ import pytest
 
 from cinderbank.facts import GIB, MIB
 from cinderbank.ports.jobs import Transfer
-from tests.contract.ceph.backups import Backups, events
+from tests.contract.ceph.backups import CephBackups, events
 from tests.contract.ceph.images import Pools
 
 SIZE_BYTES = int(os.environ.get("CINDERBANK_EMPTY_IMAGE_GIB", "4096")) * GIB
 
 
-def peak_mib(backups: Backups, transfer: Transfer) -> int:
+def peak_mib(backups: CephBackups, transfer: Transfer) -> int:
     """Reads the peak at each event, because the one that wait4 reports includes the memory of the parent."""
     began, peaks_kib, last = time.monotonic(), [], {}
     with backups.job(transfer) as process:
@@ -30,7 +30,7 @@ def peak_mib(backups: Backups, transfer: Transfer) -> int:
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
-def test_a_job_for_a_huge_empty_image_takes_less_than_400_mib(backups: Backups, pools: Pools) -> None:
+def test_a_job_for_a_huge_empty_image_takes_less_than_400_mib(backups: CephBackups, pools: Pools) -> None:
     backups.chunk_bytes = 4 * MIB
     snapshot = pools.create(SIZE_BYTES, order=22).snapshot()
     for _ in ("full", "incremental"):

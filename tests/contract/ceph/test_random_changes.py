@@ -14,7 +14,7 @@ import pytest
 from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CHANGE_MISSED, RbdVolume
 from cinderbank.ports.jobs import Transfer
-from tests.contract.ceph.backups import Backups, events
+from tests.contract.ceph.backups import CephBackups, events
 from tests.contract.ceph.clusters import RELEASE, Ceph, data_pool
 from tests.contract.ceph.images import OBJECT, SIZE, Pools, name_of, with_access
 from tests.contract.ceph.placement import Placement
@@ -40,7 +40,7 @@ def throttled(volume: RbdVolume) -> RbdVolume:
     return with_access(volume, conf=f"{volume.clusters[0].conf}rbd_qos_bps_limit = {6 * OBJECT}\n")
 
 
-def kill_job(backups: Backups, transfer: Transfer, count: str) -> None:
+def kill_job(backups: CephBackups, transfer: Transfer, count: str) -> None:
     """Kills the job as soon as this count of its progress is above zero."""
     with backups.job(transfer) as process:
         last = next(event for event in events(process) if event.get(count) or event["event"] != "progress")
@@ -117,7 +117,7 @@ if RELEASE:
 
 @pytest.mark.parametrize(("seed", "chunk_bytes", "pool"), CASES, indirect=["pool"])
 def test_every_backup_equals_its_snapshot(
-    backups: Backups, pools: Pools, seed: int, chunk_bytes: int, pool: str
+    backups: CephBackups, pools: Pools, seed: int, chunk_bytes: int, pool: str
 ) -> None:
     dice, backups.chunk_bytes = random.Random(seed), chunk_bytes
     owner, skipping_backups = Owner(pools, dice, data_pool=pool), 0
@@ -154,7 +154,7 @@ def test_every_backup_equals_its_snapshot(
     assert new.content() == backups.content()
 
 
-def test_a_broken_stamp_is_found_within_30_backups(backups: Backups, pools: Pools) -> None:
+def test_a_broken_stamp_is_found_within_30_backups(backups: CephBackups, pools: Pools) -> None:
     parent = pools.create(pool=pools.images)
     parent.call("write", random.Random(1).randbytes(SIZE), 0)
     volume = parent.clone(parent.snapshot())
@@ -172,7 +172,7 @@ def test_a_broken_stamp_is_found_within_30_backups(backups: Backups, pools: Pool
     assert backups.content() == volume.content(snapshot)
 
 
-def test_a_restore_takes_over_the_lock_of_a_killed_job(backups: Backups, pools: Pools) -> None:
+def test_a_restore_takes_over_the_lock_of_a_killed_job(backups: CephBackups, pools: Pools) -> None:
     volume, new = pools.create(), pools.create()
     volume.call("write", random.Random(1).randbytes(SIZE), 0)
     backups.back_up(volume.snapshot())
@@ -183,7 +183,7 @@ def test_a_restore_takes_over_the_lock_of_a_killed_job(backups: Backups, pools: 
 
 
 @pytest.mark.parametrize("direction", ["backup", "restore"])
-def test_an_osd_that_stays_down_is_given_up(backups: Backups, pools: Pools, direction: str) -> None:
+def test_an_osd_that_stays_down_is_given_up(backups: CephBackups, pools: Pools, direction: str) -> None:
     volume, target = pools.create(4 * SIZE), pools.create(4 * SIZE).target()
     volume.call("write", random.Random(1).randbytes(4 * SIZE), 0)
     snapshot, conf = volume.snapshot(), f"{pools.reader.conf}rados_osd_op_timeout = 2\n"

@@ -10,7 +10,7 @@ from cinderbank.ceph.cluster import connect
 from cinderbank.ceph.library import call_for_text
 from cinderbank.errors import Unsupported
 from cinderbank.ports.ceph import CEPH_UNUSABLE
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.clusters import OwnCeph
 from tests.contract.ceph.images import Pools
 from tests.contract.ceph.placement import Placement
@@ -28,7 +28,7 @@ def test_the_loaded_libraries_are_those_of_the_image() -> None:
     assert version.decode().startswith(f"{OF_IMAGE}.")
 
 
-def test_moving_an_object_neither_hides_a_change_nor_looks_like_one(backups: Backups, pools: Pools) -> None:
+def test_moving_an_object_neither_hides_a_change_nor_looks_like_one(backups: CephBackups, pools: Pools) -> None:
     volume, placement = filled(pools.create()), Placement(pools, pools.volumes)
     backups.back_up(volume.snapshot())
     for sequence, move in enumerate([placement.split, placement.backfill, placement.merge, placement.balance_reads], 1):

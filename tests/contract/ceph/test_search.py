@@ -9,10 +9,10 @@ import pytest
 
 from cinderbank.ceph.image import open_image
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess, RbdVolume
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.images import ORDER, SIZE, Pools, Volume, name_of, with_access
 from tests.contract.ceph.test_transport import FIRST, fails, filled
-from tests.contract.ceph.test_update import Standby
+from tests.contract.ceph.test_update import CephStandby
 
 MODES = {"journal": 0, "snapshot": 1}
 JOURNALING = 64
@@ -34,9 +34,9 @@ def source(pools: Pools) -> RbdVolume:
 
 
 @pytest.fixture
-def standby(backups: Backups, pools: Pools, source: RbdVolume) -> Standby:
+def standby(backups: CephBackups, pools: Pools, source: RbdVolume) -> CephStandby:
     backups.back_up(source)
-    return Standby(backups, pools.create())
+    return CephStandby(backups, pools.create())
 
 
 @pytest.fixture(params=["forbidden", pytest.param("silent", marks=pytest.mark.nightly)])
@@ -70,14 +70,14 @@ def mirrored(volume: Volume, mode: str) -> Volume:
     return volume
 
 
-def configure(standby: Standby, *clusters: CephAccess) -> RbdVolume:
+def configure(standby: CephStandby, *clusters: CephAccess) -> RbdVolume:
     target = replace(standby.volume.target(), clusters=clusters)
     standby.next = replace(standby.next, target=target)
     return target
 
 
 @pytest.mark.parametrize("mode", ["journal", pytest.param("snapshot", marks=pytest.mark.nightly)])
-def test_a_non_primary_mirror_is_not_read(backups: Backups, pools: Pools, mode: str) -> None:
+def test_a_non_primary_mirror_is_not_read(backups: CephBackups, pools: Pools, mode: str) -> None:
     primary = mirrored(filled(pools.create()), mode)
     snapshot, mirror = primary.snapshot(), mirrored(empty_twin(primary), mode)
     mirror.call("create_snap", name_of(snapshot))
@@ -96,7 +96,7 @@ def test_a_non_primary_mirror_is_not_read(backups: Backups, pools: Pools, mode: 
 
 @pytest.mark.parametrize("mode", ["journal", pytest.param("snapshot", marks=pytest.mark.nightly)])
 def test_after_a_forced_failover_the_old_primary_must_be_demoted(
-    standby: Standby, pools: Pools, other: CephAccess, mode: str
+    standby: CephStandby, pools: Pools, other: CephAccess, mode: str
 ) -> None:
     old, new = mirrored(standby.volume, mode), mirrored(empty_twin(standby.volume), mode)
     new.call("mirror_image_demote")
@@ -110,7 +110,9 @@ def test_after_a_forced_failover_the_old_primary_must_be_demoted(
     assert (old.content(), new.content()) == (EMPTY, FIRST)
 
 
-def test_a_leftover_copy_stops_a_standby_until_it_is_renamed(standby: Standby, pools: Pools, other: CephAccess) -> None:
+def test_a_leftover_copy_stops_a_standby_until_it_is_renamed(
+    standby: CephStandby, pools: Pools, other: CephAccess
+) -> None:
     standby.update(1)
     copy = copied(standby.volume)
     standby.backups.back_up(pools.create().snapshot())
@@ -126,7 +128,7 @@ def test_a_leftover_copy_stops_a_standby_until_it_is_renamed(standby: Standby, p
 
 
 def test_a_copy_of_another_size_or_without_a_write_key_counts(
-    standby: Standby, pools: Pools, other: CephAccess
+    standby: CephStandby, pools: Pools, other: CephAccess
 ) -> None:
     empty_twin(standby.volume, 2 * SIZE)
     with fails(CEPH_UNUSABLE, "rename"):
@@ -136,7 +138,7 @@ def test_a_copy_of_another_size_or_without_a_write_key_counts(
     assert standby.volume.content() == EMPTY
 
 
-def test_a_backup_needs_a_snapshot_that_only_one_image_has(backups: Backups, pools: Pools) -> None:
+def test_a_backup_needs_a_snapshot_that_only_one_image_has(backups: CephBackups, pools: Pools) -> None:
     volume = pools.create()
     shared = volume.snapshot()
     both = (copied(volume, "deep_copy").pool, volume.pool)
@@ -146,7 +148,9 @@ def test_a_backup_needs_a_snapshot_that_only_one_image_has(backups: Backups, poo
     assert backups.content() == FIRST
 
 
-def test_repeated_and_missing_pools_do_not_stop_an_update(standby: Standby, pools: Pools, other: CephAccess) -> None:
+def test_repeated_and_missing_pools_do_not_stop_an_update(
+    standby: CephStandby, pools: Pools, other: CephAccess
+) -> None:
     standby.update(1)
     forbidden, again = replace(other, pools=(pools.volumes,)), (pools.volumes, "absent", pools.volumes)
     configure(standby, forbidden, pools.writer, replace(pools.writer, name="again", pools=again), forbidden)
@@ -155,7 +159,7 @@ def test_repeated_and_missing_pools_do_not_stop_an_update(standby: Standby, pool
 
 
 def test_beside_a_lost_cluster_only_a_new_or_a_known_image_is_written(
-    standby: Standby, pools: Pools, other: CephAccess, lost: tuple[CephAccess, str]
+    standby: CephStandby, pools: Pools, other: CephAccess, lost: tuple[CephAccess, str]
 ) -> None:
     (cluster, reason), new = lost, pools.create()
     standby.backups.restore(replace(new.target(), clusters=(cluster, pools.writer)))
@@ -177,7 +181,7 @@ def test_beside_a_lost_cluster_only_a_new_or_a_known_image_is_written(
     assert not standby.update(3).compared_all
 
 
-def test_rbd_mirror_is_not_another_client_and_hides_none(standby: Standby, pools: Pools) -> None:
+def test_rbd_mirror_is_not_another_client_and_hides_none(standby: CephStandby, pools: Pools) -> None:
     volume = mirrored(standby.volume, "snapshot")
     with pools.another_client() as daemon, pools.another_client() as second_daemon:
         for each in (daemon, second_daemon):

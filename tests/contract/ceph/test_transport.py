@@ -19,7 +19,7 @@ from cinderbank.ceph.image import open_image
 from cinderbank.errors import CinderbankError, Unavailable, Unsupported
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, RbdVolume
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.images import OBJECT, SIZE, Pools, Volume, name_of, with_access
 
 NOISE = random.Random(1).randbytes(40 * OBJECT)
@@ -68,7 +68,7 @@ def fails(reason: str, message: str) -> Iterator[pytest.ExceptionInfo[Cinderbank
 
 @pytest.mark.parametrize("chunk_bytes", [OBJECT // 2, OBJECT, 4 * OBJECT])
 def test_only_changed_objects_are_read(
-    backups: Backups, volume: Volume, first: RbdVolume, second: RbdVolume, chunk_bytes: int
+    backups: CephBackups, volume: Volume, first: RbdVolume, second: RbdVolume, chunk_bytes: int
 ) -> None:
     backups.chunk_bytes = chunk_bytes
     for sequence, (snapshot, objects) in enumerate([(first, range(40)), (second, [9, 10, 50]), (second, [])]):
@@ -78,7 +78,9 @@ def test_only_changed_objects_are_read(
     assert (progress.bytes_read, progress.bytes_stored) == (SIZE, 0)
 
 
-def test_a_change_that_only_the_object_version_shows_is_backed_up_and_restored(backups: Backups, pools: Pools) -> None:
+def test_a_change_that_only_the_object_version_shows_is_backed_up_and_restored(
+    backups: CephBackups, pools: Pools
+) -> None:
     volume, new = filled(pools.create()), pools.create()
     backups.back_up(volume.snapshot())
     pools.admin("write_in_same_second", *volume.path, 7, b"changed")
@@ -89,7 +91,7 @@ def test_a_change_that_only_the_object_version_shows_is_backed_up_and_restored(b
     assert progress.bytes_read == bytes_to_read([7], 1)
 
 
-def test_a_clone_has_the_data_of_its_parent(backups: Backups, pools: Pools) -> None:
+def test_a_clone_has_the_data_of_its_parent(backups: CephBackups, pools: Pools) -> None:
     parent = filled(pools.create(len(NOISE), pools.images))
     clone = parent.clone(parent.snapshot(), clone_format=1)
     clone.call("resize", SIZE)
@@ -105,7 +107,7 @@ def test_a_clone_has_the_data_of_its_parent(backups: Backups, pools: Pools) -> N
 
 
 @pytest.mark.parametrize("layout", ["striping", "data pool"])
-def test_another_layout_is_read_in_full(backups: Backups, pools: Pools, layout: str) -> None:
+def test_another_layout_is_read_in_full(backups: CephBackups, pools: Pools, layout: str) -> None:
     options = {"stripe_unit": OBJECT // 4, "stripe_count": 3} if layout == "striping" else {"data_pool": pools.images}
     snapshot = filled(pools.create(**options)).snapshot()
     assert [backups.back_up(snapshot).bytes_read for _ in range(2)] == [SIZE, SIZE]
@@ -113,7 +115,7 @@ def test_another_layout_is_read_in_full(backups: Backups, pools: Pools, layout: 
 
 
 def test_device_and_ceph_backups_are_each_others_base(
-    backups: Backups, first: RbdVolume, pools: Pools, tmp_path: Path
+    backups: CephBackups, first: RbdVolume, pools: Pools, tmp_path: Path
 ) -> None:
     file, target = tmp_path / "device", pools.create()
     file.write_bytes(b"\xee" * SIZE)
@@ -130,7 +132,7 @@ def test_device_and_ceph_backups_are_each_others_base(
     assert backups.content() == FIRST
 
 
-def test_a_snapshot_that_is_deleted_during_the_read_gives_no_backup(backups: Backups, pools: Pools) -> None:
+def test_a_snapshot_that_is_deleted_during_the_read_gives_no_backup(backups: CephBackups, pools: Pools) -> None:
     volume = filled(pools.create())
     snapshot = volume.snapshot()
     with fails(CEPH_UNAVAILABLE, "while it was read"):
@@ -140,7 +142,7 @@ def test_a_snapshot_that_is_deleted_during_the_read_gives_no_backup(backups: Bac
 
 
 def test_an_ancestor_that_is_flattened_during_the_read_gives_no_backup(
-    backups: Backups, volume: Volume, first: RbdVolume
+    backups: CephBackups, volume: Volume, first: RbdVolume
 ) -> None:
     """The grandparent can then be deleted, and a client that has not noticed reads zeros from it."""
     parent = volume.clone(first)
@@ -162,14 +164,14 @@ def test_an_ancestor_that_is_flattened_during_the_read_gives_no_backup(
     ids=["image", "snapshot", "size"],
 )
 def test_only_the_expected_image_is_read(
-    backups: Backups, first: RbdVolume, changes: dict[str, Any], message: str
+    backups: CephBackups, first: RbdVolume, changes: dict[str, Any], message: str
 ) -> None:
     with fails(CEPH_UNUSABLE, message):
         backups.back_up(replace(first, **changes))
 
 
 def test_the_search_continues_after_a_cluster_or_pool_that_fails(
-    backups: Backups, first: RbdVolume, pools: Pools
+    backups: CephBackups, first: RbdVolume, pools: Pools
 ) -> None:
     with fails(CEPH_UNUSABLE, "pool absent"):
         backups.back_up(with_access(first, pools=("absent", pools.images)))
@@ -181,7 +183,7 @@ def test_the_search_continues_after_a_cluster_or_pool_that_fails(
 
 @pytest.mark.parametrize("kind", ["wrong", "malformed", "in a malformed ceph.conf"])
 def test_a_bad_key_is_not_printed(
-    backups: Backups, first: RbdVolume, pools: Pools, capfd: pytest.CaptureFixture[str], kind: str
+    backups: CephBackups, first: RbdVolume, pools: Pools, capfd: pytest.CaptureFixture[str], kind: str
 ) -> None:
     key = pools.writer.key[2:] if kind == "malformed" else pools.writer.key
     conf = f"{pools.reader.conf}log to stderr = true\n" + (f"[{key}\n" if "conf" in kind else "")
@@ -191,13 +193,13 @@ def test_a_bad_key_is_not_printed(
     assert capfd.readouterr() == ("", "")
 
 
-def test_a_key_type_that_the_library_does_not_know_is_named(backups: Backups, first: RbdVolume) -> None:
+def test_a_key_type_that_the_library_does_not_know_is_named(backups: CephBackups, first: RbdVolume) -> None:
     key = base64.b64encode(struct.pack("<HQH32x", 2, 0, 32)).decode()
     with fails(CEPH_UNUSABLE, "aes256k needs librados"):
         backups.back_up(with_access(first, key=key))
 
 
-def test_a_monitor_that_never_answers_is_given_up(backups: Backups, first: RbdVolume) -> None:
+def test_a_monitor_that_never_answers_is_given_up(backups: CephBackups, first: RbdVolume) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent, fails(CEPH_UNAVAILABLE, "timed out"):
         conf = f"[global]\nmon_host = v2:127.0.0.1:{silent.getsockname()[1]}\nclient mount timeout = 1\n"
         backups.back_up(with_access(first, conf=conf))
@@ -223,7 +225,7 @@ def test_ceph_conf_changes_the_timeouts_but_not_the_key(pools: Pools, lines: str
 
 @pytest.mark.parametrize("options", [{}, {"features": 1}], ids=["default", "without lock and object map"])
 def test_restore_and_compare(
-    backups: Backups, pools: Pools, volume: Volume, second: RbdVolume, options: dict[str, Any]
+    backups: CephBackups, pools: Pools, volume: Volume, second: RbdVolume, options: dict[str, Any]
 ) -> None:
     backups.back_up(second)
     new = pools.create(2 * SIZE, **options)
@@ -240,7 +242,7 @@ def test_restore_and_compare(
     assert different and different.ranges == ((3 * OBJECT, 4 * OBJECT - 1), (60 * OBJECT, 61 * OBJECT - 1))
 
 
-def test_only_the_same_restore_is_resumed(backups: Backups, pools: Pools, first: RbdVolume) -> None:
+def test_only_the_same_restore_is_resumed(backups: CephBackups, pools: Pools, first: RbdVolume) -> None:
     def interrupt() -> None:
         raise Unavailable("interrupted")
 
@@ -258,7 +260,7 @@ def test_only_the_same_restore_is_resumed(backups: Backups, pools: Pools, first:
 
 
 def test_only_an_empty_and_unused_image_is_written(
-    backups: Backups, pools: Pools, volume: Volume, first: RbdVolume, second: RbdVolume
+    backups: CephBackups, pools: Pools, volume: Volume, first: RbdVolume, second: RbdVolume
 ) -> None:
     backups.back_up(second)
     used, watched = pools.create(2 * SIZE), pools.create()
@@ -286,7 +288,9 @@ def test_the_read_key_cannot_write(pools: Pools) -> None:
     assert new.content() == bytes(SIZE)
 
 
-def test_jobs_work_within_their_memory_limit(backups: Backups, pools: Pools, capfd: pytest.CaptureFixture[str]) -> None:
+def test_jobs_work_within_their_memory_limit(
+    backups: CephBackups, pools: Pools, capfd: pytest.CaptureFixture[str]
+) -> None:
     """Chunks and objects have their usual size here, and the objects need more than one batch of requests."""
     backups.chunk_bytes, data, offset = 4 * MIB, NOISE * 12, 500 * MIB
     source, new = (pools.create(1024 * MIB, order=22) for _ in range(2))

@@ -9,16 +9,16 @@ from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.jobs import UpdateTransfer
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.update import run_update
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.images import OBJECT, SIZE, Pools, Volume, name_of
 from tests.contract.ceph.test_transport import FIRST, fails, filled
 from tests.fakes.backups import SITE
 
 
-class Standby:
+class CephStandby:
     """Passes the result of each update to the next one, as the operator does. Cinder's record shows no attachment."""
 
-    def __init__(self, backups: Backups, volume: Volume) -> None:
+    def __init__(self, backups: CephBackups, volume: Volume) -> None:
         self.backups, self.volume = backups, volume
         self.next = UpdateTransfer(SITE, backups.last.backup_id, volume.target(), 0, is_untouched=True)
 
@@ -42,13 +42,13 @@ def snapshots(pools: Pools) -> list[RbdVolume]:
 
 
 @pytest.fixture
-def standby(backups: Backups, pools: Pools, snapshots: list[RbdVolume]) -> Standby:
+def standby(backups: CephBackups, pools: Pools, snapshots: list[RbdVolume]) -> CephStandby:
     backups.back_up(snapshots[0])
-    return Standby(backups, pools.create())
+    return CephStandby(backups, pools.create())
 
 
 def test_after_the_first_fill_an_equal_stamp_saves_the_comparison(
-    standby: Standby, pools: Pools, snapshots: list[RbdVolume]
+    standby: CephStandby, pools: Pools, snapshots: list[RbdVolume]
 ) -> None:
     first = standby.update(1)
     assert first.compared_all and pools.admin("object_count", *standby.volume.path) == 40
@@ -64,7 +64,7 @@ def test_after_the_first_fill_an_equal_stamp_saves_the_comparison(
 @pytest.mark.parametrize(
     "call", [("write", b"a stranger", 3 * OBJECT), ("write", b"in a hole", 60 * OBJECT), ("discard", OBJECT, OBJECT)]
 )
-def test_a_direct_write_changes_the_stamp_and_is_repaired(standby: Standby, call: tuple[str, object, int]) -> None:
+def test_a_direct_write_changes_the_stamp_and_is_repaired(standby: CephStandby, call: tuple[str, object, int]) -> None:
     standby.update(1)
     standby.volume.call(*call)
     repaired = standby.update(2)
@@ -73,7 +73,7 @@ def test_a_direct_write_changes_the_stamp_and_is_repaired(standby: Standby, call
 
 
 @pytest.mark.parametrize("marker", [None, "another-volume 0"])
-def test_an_image_with_foreign_data_is_not_written(standby: Standby, marker: str | None) -> None:
+def test_an_image_with_foreign_data_is_not_written(standby: CephStandby, marker: str | None) -> None:
     standby.volume.call("write", b"x", SIZE - 1)
     if marker:  # a clone inherits that of its parent
         standby.volume.call("metadata_set", "cinderbank.standby", marker)
@@ -83,7 +83,7 @@ def test_an_image_with_foreign_data_is_not_written(standby: Standby, marker: str
     assert standby.volume.content() == bytes(SIZE - 1) + b"x"
 
 
-def test_a_delayed_job_does_not_write_after_a_later_one(standby: Standby, snapshots: list[RbdVolume]) -> None:
+def test_a_delayed_job_does_not_write_after_a_later_one(standby: CephStandby, snapshots: list[RbdVolume]) -> None:
     standby.update(10)
     standby.backups.back_up(snapshots[1])
     for sequence in (9, 10):

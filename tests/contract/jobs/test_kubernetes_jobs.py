@@ -27,7 +27,7 @@ from tests.fakes.sts import Expiring
 from tests.fixtures.cloud import until
 from tests.fixtures.operator_process import ROOT
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 from tests.fixtures.stand_in_node import StandInNode
 from tests.unit.jobs.test_credential_renewal import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
@@ -56,20 +56,20 @@ from tests.unit.jobs.test_processes import (  # noqa: F401
 
 
 @pytest.fixture(scope="module")
-def site() -> Site:
-    found = Stage(required_rig()).site("a")
+def site() -> RealSite:
+    found = RealServices(required_rig()).site("a")
     found.install()
     return found
 
 
 @pytest.fixture(scope="module")
-def api(site: Site) -> Iterator[KubeApi]:
+def api(site: RealSite) -> Iterator[KubeApi]:
     with site.operator_api() as found:
         yield found
 
 
 @pytest.fixture(scope="module")
-def node(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
+def node(site: RealSite, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
     """In a namespace of its own, with the rights and the PodTemplate of deploy/."""
     name = f"jobs-{os.getpid()}"
     namespace = site.namespace(name)

@@ -21,7 +21,7 @@ from tests.fakes.devices import FakeDevices
 from tests.fakes.faults import Faults
 from tests.fixtures.cloud import until
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 SECONDS = 240
 FINALIZER = "external-attacher/cinder-csi-openstack-org"
@@ -43,7 +43,7 @@ def fake():
 @pytest.fixture
 def real(monkeypatch):
     rig, uid = required_rig(), str(uuid4())
-    site = Stage(rig).site("a")
+    site = RealServices(rig).site("a")
     home = site.namespace(f"devices-{uid[:8]}")
     home.create()
     monkeypatch.setenv("KUBECONFIG", str(site.cluster.kubeconfig))

@@ -28,12 +28,12 @@ from tests.fakes.faults import Faults
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Site, Stage
+from tests.fixtures.site import RealServices, RealSite
 
 VOLUME_ID = VolumeId("0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01")
 
 
-class Bench:
+class PvcNamespace:
     """One namespace's claims; `wait` lets its time go by."""
 
     def __init__(self, claims: Pvcs, namespace: str, clock: FakeClock | None) -> None:
@@ -64,8 +64,8 @@ class Bench:
 
 
 @pytest.fixture(scope="module")
-def site() -> Site:
-    found = Stage(required_rig()).site("a")
+def site() -> RealSite:
+    found = RealServices(required_rig()).site("a")
     found.install()
     return found
 
@@ -80,7 +80,7 @@ def can_have_persistent_volumes(claims: Pvcs) -> bool:
 
 
 @contextmanager
-def real_bench(site: Site) -> Iterator[Bench]:
+def real_bench(site: RealSite) -> Iterator[PvcNamespace]:
     namespace: Namespace = site.namespace(f"claims-{os.urandom(3).hex()}")
     namespace.create()
     site.install_persistent_volumes()
@@ -88,23 +88,23 @@ def real_bench(site: Site) -> Iterator[Bench]:
         with site.operator_api() as api:
             claims = KubePvcs(api, namespace.name, refusal=None)
             until(lambda: can_have_persistent_volumes(claims), 240, "the right to persistent volumes")
-            yield Bench(claims, namespace.name, None)
+            yield PvcNamespace(claims, namespace.name, None)
     finally:
         namespace.delete("pv", f"restored-{namespace.name}")
         namespace.delete("namespace", namespace.name)
 
 
 @pytest.fixture(params=["fake", "real"])
-def bench(request: pytest.FixtureRequest) -> Iterator[Bench]:
+def bench(request: pytest.FixtureRequest) -> Iterator[PvcNamespace]:
     if request.param == "fake":
         clock, faults = FakeClock(), Faults()
-        yield Bench(FakeClaims(FakeCloud(clock, faults), faults), NAMESPACE, clock)
+        yield PvcNamespace(FakeClaims(FakeCloud(clock, faults), faults), NAMESPACE, clock)
         return
     with real_bench(request.getfixturevalue("site")) as found:
         yield found
 
 
-def test_what_is_made_is_found_bound_and_deleted(bench: Bench) -> None:
+def test_what_is_made_is_found_bound_and_deleted(bench: PvcNamespace) -> None:
     claims, name = bench.claims, bench.wanted.persistent_volume
     assert claims.find_claim("data") is None
     assert claims.find_persistent_volume(name) is None
@@ -140,7 +140,7 @@ def test_what_is_made_is_found_bound_and_deleted(bench: Bench) -> None:
     claims.delete_persistent_volume(name, volume_uid)
 
 
-def test_a_claim_that_names_no_volume_is_bound_to_the_one_reserved_for_it(bench: Bench) -> None:
+def test_a_claim_that_names_no_volume_is_bound_to_the_one_reserved_for_it(bench: PvcNamespace) -> None:
     claim = replace(bench.wanted, persistent_volume="")
     uid = bench.claims.create_claim(NewPvc(claim, 1, ""))
     bench.create_volume()
@@ -148,7 +148,7 @@ def test_a_claim_that_names_no_volume_is_bound_to_the_one_reserved_for_it(bench:
     bench.claims.delete_claim("data", uid)
 
 
-def test_a_claim_is_found_by_its_volume_as_it_was_made(bench: Bench) -> None:
+def test_a_claim_is_found_by_its_volume_as_it_was_made(bench: PvcNamespace) -> None:
     bench.wanted = replace(bench.wanted, metadata=PvcMetadata({"app": "db"}, {"Example.org/owner": "Zoë\n"}))
     bench.create_volume()
     assert bench.claims.find_claim_of(VOLUME_ID) is None

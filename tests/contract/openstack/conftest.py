@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.openstack.site import FakeSite, RealSite, Site
+from tests.contract.openstack.site import CloudProject, FakeSite, RealSite
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -40,7 +40,7 @@ def fake_site() -> FakeSite:
 
 
 @pytest.fixture(scope="session", params=["fake", "real"])
-def site(request: pytest.FixtureRequest) -> Site:
+def site(request: pytest.FixtureRequest) -> CloudProject:
     return request.getfixturevalue(f"{request.param}_site")
 
 

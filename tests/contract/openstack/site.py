@@ -24,7 +24,7 @@ from tests.fixtures.cloud import without_keep_alive
 GIVE_UP_SECONDS = 270.0
 
 
-class Site(Protocol):
+class CloudProject(Protocol):
     """One project with a Cinder and a Glance; `run` is in every name, so that nothing is left behind."""
 
     cinder: Cinder
@@ -58,7 +58,7 @@ class Site(Protocol):
         ...
 
 
-def volume_of(site: Site, image_id: ImageId) -> VolumeFacts:
+def volume_of(site: CloudProject, image_id: ImageId) -> VolumeFacts:
     """A volume of 1 GiB that begins to be made of an image."""
     return site.cinder.create_volume(
         image_id,

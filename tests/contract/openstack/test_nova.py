@@ -14,7 +14,7 @@ from tests.environment.openstack.root_disks import Snapshot
 from tests.environment.up import up
 from tests.fakes.nova import FakeNova
 from tests.fixtures.guest import COPYING, booted
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 ACTIONS = {
     "SHUTOFF": "os-stop",
@@ -25,7 +25,7 @@ ACTIONS = {
 }
 
 
-class Server:
+class ImageServer:
     """A server that boots from an image. `begin` requests an image, whose copy lasts until `finish`."""
 
     def __init__(self, site, nova, server_id):
@@ -45,7 +45,7 @@ class Server:
         self.site.until(self.facts, lambda found: found.task_state == "")
 
 
-class FakeServer(Server):
+class FakeServer(ImageServer):
     def __init__(self):
         site = FakeSite()
         super().__init__(site, FakeNova(site.cloud), site.cloud.add_image_server("web", "text"))
@@ -63,7 +63,7 @@ class FakeServer(Server):
         del self.site.cloud.servers[self.id]
 
 
-class RealServer(Server):
+class RealServer(ImageServer):
     def __init__(self, site, guest):
         super().__init__(site, OpenStackNova(site.connection), guest.id)
         self.guest, self.delete = guest, guest.delete
@@ -85,7 +85,7 @@ class RealServer(Server):
 
 @pytest.fixture(scope="module")
 def with_nova(real_site):
-    return Stage(up(only=("nova",))).site("a")
+    return RealServices(up(only=("nova",))).site("a")
 
 
 @pytest.fixture(params=["fake", pytest.param("real", marks=pytest.mark.nightly)])

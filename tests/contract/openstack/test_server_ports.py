@@ -20,7 +20,7 @@ from tests.fakes.server_sets import set_of
 from tests.fakes.small_cloud import RestoringCloud
 from tests.fixtures.cloud import until
 from tests.fixtures.networks import Networks
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 VIRTUAL_IPS = [{"ip_address": "192.0.2.200"}]
 
@@ -29,7 +29,7 @@ def unique_name():
     return f"contract-{uuid4().hex[:8]}"
 
 
-class Project:
+class MemberProject:
     """A member's project. `add_network` and `add_group` take a name, and return an ID."""
 
     def __init__(self, connection, add_network, add_shared_network, add_group):
@@ -82,7 +82,7 @@ def fake_project():
         api.flavors = [FLAVOR_ID]
         cloud._add("images", {"id": IMAGE_ID, "name": "rig"})
         with open_connection(api.access) as connection:
-            yield Project(
+            yield MemberProject(
                 connection,
                 lambda name, **fields: api.neutron.add_network(name, **fields)["id"],
                 lambda name: api.neutron.add_network(name, project_id=OTHER_PROJECT)["id"],
@@ -92,14 +92,14 @@ def fake_project():
 
 @pytest.fixture(scope="module")
 def with_neutron(clouds_yaml):
-    return Stage(up(only=("networks",)))
+    return RealServices(up(only=("networks",)))
 
 
 @pytest.fixture
 def real_project(with_neutron):
     member = with_neutron.cloud("a").connection
     with Networks(member) as own, Networks(with_neutron.cloud("a-admin").connection) as provider:
-        yield Project(member, own.network, lambda name: provider.network(name, shared=True), own.group)
+        yield MemberProject(member, own.network, lambda name: provider.network(name, shared=True), own.group)
 
 
 @pytest.fixture(params=["fake", pytest.param("real", marks=pytest.mark.nightly)])

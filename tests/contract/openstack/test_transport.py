@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank.facts import GIB, VolumeFacts, VolumeId
 from tests.contract.openstack.conftest import ROOT
-from tests.contract.openstack.site import FakeSite, RealSite, Site, volume_of
+from tests.contract.openstack.site import CloudProject, FakeSite, RealSite, volume_of
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -56,7 +56,7 @@ it goes into an error, and Cinder says nothing."""
 class Places:
     """Sites by their back end, and the volumes that were made there."""
 
-    def __init__(self, sites: dict[str, Site]) -> None:
+    def __init__(self, sites: dict[str, CloudProject]) -> None:
         self.sites = sites
         self._volumes: dict[tuple[str, str], VolumeId] = {}
 
@@ -75,7 +75,7 @@ def places(request: pytest.FixtureRequest) -> Iterator[Places]:
     clouds_yaml = request.getfixturevalue("clouds_yaml")
     letters = json.loads((ROOT / ".rig" / "backends.json").read_text())
     with ExitStack() as stack:
-        sites: dict[str, Site] = {}
+        sites: dict[str, CloudProject] = {}
         for letter, backend in letters.items():
             export = ROOT / ".rig" / f"site-{letter}" / "export" if backend == "nfs" else None
             site = RealSite(clouds_yaml, letter, export)

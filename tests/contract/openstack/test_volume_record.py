@@ -7,11 +7,11 @@ import pytest
 
 from cinderbank.errors import Conflict, SourceGone
 from cinderbank.facts import VolumeFacts, VolumeId
-from tests.contract.openstack.site import RealSite, Site
+from tests.contract.openstack.site import CloudProject, RealSite
 from tests.contract.openstack.test_cinder import TAG, nobody, snapshot_until, volume_until
 
 
-def settled(site: Site, volume_id: VolumeId, status: str = "available") -> VolumeFacts:
+def settled(site: CloudProject, volume_id: VolumeId, status: str = "available") -> VolumeFacts:
     """Returns once a further change would get another `updated_at`, which has a resolution of one second and may be rounded up."""
     facts = volume_until(site, volume_id, status)
     if isinstance(site, RealSite):
@@ -21,11 +21,11 @@ def settled(site: Site, volume_id: VolumeId, status: str = "available") -> Volum
 
 
 @pytest.fixture(scope="module")
-def volume_id(site: Site) -> VolumeId:
+def volume_id(site: CloudProject) -> VolumeId:
     return site.blank_volume()
 
 
-def test_every_attachment_changes_it(site: Site, volume_id: VolumeId) -> None:
+def test_every_attachment_changes_it(site: CloudProject, volume_id: VolumeId) -> None:
     seen = [settled(site, volume_id)]
     for _ in range(2):
         site.attach(volume_id)
@@ -37,7 +37,7 @@ def test_every_attachment_changes_it(site: Site, volume_id: VolumeId) -> None:
     assert seen[1].attachment_ids != seen[3].attachment_ids
 
 
-def test_new_metadata_keeps_the_rest_and_does_not_change_it(site: Site, volume_id: VolumeId) -> None:
+def test_new_metadata_keeps_the_rest_and_does_not_change_it(site: CloudProject, volume_id: VolumeId) -> None:
     before = settled(site, volume_id)
     site.cinder.add_metadata(volume_id, {"kept": "1", "emptied": "2"})
     site.cinder.add_metadata(volume_id, {"emptied": "", "new": "3"})
@@ -46,7 +46,7 @@ def test_new_metadata_keeps_the_rest_and_does_not_change_it(site: Site, volume_i
     assert (after.updated_at, after.attachment_ids) == (before.updated_at, ())
 
 
-def test_a_snapshot_and_its_clone_do_not_change_it(site: Site, volume_id: VolumeId) -> None:
+def test_a_snapshot_and_its_clone_do_not_change_it(site: CloudProject, volume_id: VolumeId) -> None:
     cinder, before, tag = site.cinder, settled(site, volume_id), nobody()
     made = cinder.create_snapshot(volume_id, name=f"{site.run}-record", description="", metadata={TAG: tag})
     snapshot = snapshot_until(site, made.id, tag, "available")
@@ -60,7 +60,7 @@ def test_a_snapshot_and_its_clone_do_not_change_it(site: Site, volume_id: Volume
     assert (after.updated_at, after.attachment_ids) == (before.updated_at, ())
 
 
-def test_an_extension_changes_it(site: Site, volume_id: VolumeId) -> None:
+def test_an_extension_changes_it(site: CloudProject, volume_id: VolumeId) -> None:
     before = settled(site, volume_id)
     site.cinder.extend_volume(volume_id, 2)
     after = volume_until(site, volume_id, "available")
@@ -70,7 +70,7 @@ def test_an_extension_changes_it(site: Site, volume_id: VolumeId) -> None:
 
 
 @pytest.mark.parametrize("description", ["größer", ""])
-def test_a_description_keeps_name_and_metadata(site: Site, volume_id: VolumeId, description: str) -> None:
+def test_a_description_keeps_name_and_metadata(site: CloudProject, volume_id: VolumeId, description: str) -> None:
     site.cinder.add_metadata(volume_id, {"kept": "1"})
     before = volume_until(site, volume_id, "available")
     for each in ("old", description, description):
@@ -79,7 +79,7 @@ def test_a_description_keeps_name_and_metadata(site: Site, volume_id: VolumeId, 
     assert (after.description, after.name, after.metadata) == (description, before.name, before.metadata)
 
 
-def test_a_missing_volume_is_reported(site: Site) -> None:
+def test_a_missing_volume_is_reported(site: CloudProject) -> None:
     missing = VolumeId(nobody())
     with pytest.raises(SourceGone):
         site.cinder.set_description(missing, "text")

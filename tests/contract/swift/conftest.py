@@ -20,7 +20,7 @@ PREFIX = "team a+b/é"
 collect_ignore = ["test_cinder.py"] if EXTRA and not RIG_ENV.exists() else []
 
 
-class User:
+class SwiftUser:
     """The bank configuration names no region."""
 
     def __init__(self, server: Store, folder: Path) -> None:
@@ -64,4 +64,4 @@ def cluster():
 
 @pytest.fixture
 def user(cluster, tmp_path):
-    return User(cluster.store, tmp_path)
+    return SwiftUser(cluster.store, tmp_path)

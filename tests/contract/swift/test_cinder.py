@@ -7,7 +7,7 @@ import pytest
 
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.required import required_rig
-from tests.fixtures.site import Stage
+from tests.fixtures.site import RealServices
 
 pytestmark = pytest.mark.nightly
 
@@ -17,9 +17,9 @@ def test_an_incremental_backup_of_a_volume_is_restored(user, monkeypatch):
         [item] = user.json(*words, "--os-cloud", "a")["items"]
         return item["status"]
 
-    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # Stage changes it
+    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealServices changes it
     rig = required_rig()
-    site = Stage(rig, own_project=f"swift-{os.urandom(3).hex()}", letters=("a",)).site("a")
+    site = RealServices(rig, own_project=f"swift-{os.urandom(3).hex()}", letters=("a",)).site("a")
     with ExitStack() as stack:
         source = site.make_volume("data", Content(size_gib=1, used_mib=16, seed=1))
         stack.callback(site.cloud.delete_volume, source)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.model.director import Stage
+from tests.model.director import DirectedModel
 from tests.model.place import Violation
 from tests.model.protocol import PROTOCOL
 from tests.model.replicas import ReplicatedStore
 from tests.model.schedule import FamilySchedule, StaleFamilySchedule
 from tests.model.settling import SETTLING_DAYS
-from tests.model.store import Request, Store
+from tests.model.store import ModelStore, Request
 from tests.sweeps import sampled
 
 BLOCKS, BLOCK_SIZE = 10, 40
@@ -129,15 +129,15 @@ def discarded_session_loses_its_tomb_and_is_repaired(stage):
 
 
 DIRECTED = {
-    "discarded_session_has_no_manifest": (discarded_session_loses_its_tomb_and_is_repaired, Store),
-    "batch_puts_all_tombs_first": (backup_begins_during_a_batch, Store),
-    "bases_are_linked": (clone_is_not_copied_yet, Store),
-    "rolls_cover_the_family": (clone_is_not_copied_yet, Store),
-    "links_are_read_after_the_tombs": (clone_begins_during_a_deletion, Store),
-    "sweep_is_compared_with_the_site": (link_is_lost, Store),
-    "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, Store),
-    "comparison_lists_tombs_again": (clone_is_replaced_during_the_comparison, Store),
-    "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, Store),
+    "discarded_session_has_no_manifest": (discarded_session_loses_its_tomb_and_is_repaired, ModelStore),
+    "batch_puts_all_tombs_first": (backup_begins_during_a_batch, ModelStore),
+    "bases_are_linked": (clone_is_not_copied_yet, ModelStore),
+    "rolls_cover_the_family": (clone_is_not_copied_yet, ModelStore),
+    "links_are_read_after_the_tombs": (clone_begins_during_a_deletion, ModelStore),
+    "sweep_is_compared_with_the_site": (link_is_lost, ModelStore),
+    "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, ModelStore),
+    "comparison_lists_tombs_again": (clone_is_replaced_during_the_comparison, ModelStore),
+    "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, ModelStore),
     "comparison_reads_recent_deletions": (unlisted_backup_replaces_the_clone, ReplicatedStore),
     "comparison_follows_intents": (slow_backup_of_the_clone_has_an_unlisted_manifest, ReplicatedStore),
 }
@@ -150,7 +150,7 @@ def test_a_directed_schedule_loses_a_backup_without_its_rule(rule):
     def play(protocol):
         # The seed decides which chunks a backup reuses.
         for seed in range(5):
-            schedule(Stage(protocol, kind, has_families=True, seed=seed))
+            schedule(DirectedModel(protocol, kind, has_families=True, seed=seed))
 
     with pytest.raises(Violation):
         play(PROTOCOL.without(rule))

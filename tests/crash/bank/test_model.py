@@ -7,7 +7,7 @@ import pytest
 
 from tests.crash.bank.test_family_model import DIRECTED as DIRECTED_FAMILIES
 from tests.crash.bank.test_stale_model import DIRECTED as DIRECTED_STALE
-from tests.model.director import Stage
+from tests.model.director import DirectedModel
 from tests.model.place import Violation
 from tests.model.protocol import BELTS, MUTANTS, PROTOCOL, Mutant, Protocol
 from tests.model.schedule import Schedule, violation
@@ -42,7 +42,7 @@ def test_a_random_schedule_loses_a_backup_without_its_rule(mutant: Mutant) -> No
 
 def intent_is_lost_and_put_again(protocol: Protocol) -> None:
     """The first attempt borrowed under an intent that nobody saw when BASE was deleted."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     first = stage.writer(NEW, BASE).until("PUT", "manifest")
     stage.lose("intent", NEW)
@@ -56,7 +56,7 @@ def intent_is_lost_and_put_again(protocol: Protocol) -> None:
 
 def deleted_backup_is_discarded(protocol: Protocol) -> None:
     """A backup that was deleted has no seal, and looks like one that never was."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
     stage.delete(BASE)
@@ -66,7 +66,7 @@ def deleted_backup_is_discarded(protocol: Protocol) -> None:
 
 def deletion_is_undone(protocol: Protocol) -> None:
     """The seal is brought back and the tomb is removed; the roll stays."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     store = stage.place.store
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -82,7 +82,7 @@ def deletion_is_undone(protocol: Protocol) -> None:
 
 
 def tomb_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.delete(BASE)
     collection = stage.collection().until("DELETE", "chunk")
@@ -93,7 +93,7 @@ def tomb_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
 
 def deleted_base_lends_before_its_roll_is_there(protocol: Protocol) -> None:
     """NEW is not on the roll; it has lent to LAST, and is gone, when a slow collection comes to its page."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE)
     deletion = stage.deletion(BASE).until("PUT", "roll")
@@ -110,7 +110,7 @@ def deleted_base_lends_before_its_roll_is_there(protocol: Protocol) -> None:
 
 def deletion_is_copied_halfway(protocol: Protocol) -> None:
     """The copy has the tomb of BASE, not its roll, and nothing yet of NEW, which needs BASE."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
     stage.deletion(BASE).until("PUT", "roll")
@@ -118,7 +118,7 @@ def deletion_is_copied_halfway(protocol: Protocol) -> None:
 
 
 def member_of_a_roll_is_not_copied_yet(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
     stage.delete(BASE)
@@ -126,7 +126,7 @@ def member_of_a_roll_is_not_copied_yet(protocol: Protocol) -> None:
 
 
 def base_of_an_open_member_is_not_copied_yet(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
     stage.delete(BASE)
@@ -138,7 +138,7 @@ def base_of_an_open_member_is_not_copied_yet(protocol: Protocol) -> None:
 
 def session_is_taken_for_dead_at_a_copy(protocol: Protocol) -> None:
     """Its manifest and seal are still to come there."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     new = stage.writer(NEW).until("PUT", "manifest")
     copy = stage.half_copy(NEW)
     new.finish()
@@ -146,7 +146,7 @@ def session_is_taken_for_dead_at_a_copy(protocol: Protocol) -> None:
 
 
 def backup_is_deleted_while_it_is_restored(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     reader = stage.reader(LAST, BASE).until("GET", "chunk")
     stage.delete(BASE)
@@ -155,7 +155,7 @@ def backup_is_deleted_while_it_is_restored(protocol: Protocol) -> None:
 
 
 def session_is_sealed_while_it_is_voided(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     new = stage.writer(NEW).until("PUT", "manifest")
     collection = stage.collection(breaks_percent=100).until("PUT", "seal", NEW)
     collection.step()
@@ -165,7 +165,7 @@ def session_is_sealed_while_it_is_voided(protocol: Protocol) -> None:
 
 def session_is_sealed_while_it_is_discarded(protocol: Protocol) -> None:
     """An attempt that was taken for dead ends well, and another backup borrows from it."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "seal", BASE)
     discarding = stage.discarding(BASE).until("PUT", "tomb", BASE)
     attempt.finish()
@@ -175,7 +175,7 @@ def session_is_sealed_while_it_is_discarded(protocol: Protocol) -> None:
 
 def discard_outlives_its_tomb(protocol: Protocol) -> None:
     """So does somebody who has seen no tomb before, and who opens the session again."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     late = stage.writer(BASE).until("PUT", "intent")
     discarding = stage.discarding(BASE).until("DELETE", "intent")
     discarding.step()
@@ -188,7 +188,7 @@ def discard_outlives_its_tomb(protocol: Protocol) -> None:
 
 def collection_outlives_a_tomb(protocol: Protocol) -> None:
     """BASE was a backup for a while, and is one again when somebody wakes up who began before."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     late = stage.writer(BASE, attempt=2).until("PUT", "intent")
     stage.back_up(BASE)
     stage.delete(BASE)
@@ -204,7 +204,7 @@ def collection_outlives_a_tomb(protocol: Protocol) -> None:
 
 def tomb_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
     """BASE ends well after its discard has looked, and lends a chunk that is about to go."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "manifest")
     discarding = stage.discarding(BASE).until("LIST", "roll")
     attempt.finish()
@@ -216,7 +216,7 @@ def tomb_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
 
 def voided_session_is_repaired(protocol: Protocol) -> None:
     """It has borrowed from BASE, and nobody knew of it when BASE was deleted."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
     stage.collect(breaks_percent=100)
@@ -228,7 +228,7 @@ def voided_session_is_repaired(protocol: Protocol) -> None:
 
 
 def base_is_sealed_after_its_discard_has_looked(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "manifest")
     new = stage.writer(NEW, BASE).until("GET", "seal", BASE)
     discarding = stage.discarding(BASE).until("DELETE", "intent")
@@ -239,7 +239,7 @@ def base_is_sealed_after_its_discard_has_looked(protocol: Protocol) -> None:
 
 def member_was_deleted_and_its_roll_is_not_copied_yet(protocol: Protocol) -> None:
     """BASE is on the roll, and has lent to LAST what it had from OLD."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE, OLD)
     stage.delete(OLD)
@@ -252,7 +252,7 @@ def member_was_deleted_and_its_roll_is_not_copied_yet(protocol: Protocol) -> Non
 
 def backup_is_deleted_at_a_copy(protocol: Protocol) -> None:
     """NEW is on the roll that was copied, and is not there itself."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(LAST)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -264,7 +264,7 @@ def backup_is_deleted_at_a_copy(protocol: Protocol) -> None:
 
 def another_attempt_is_repaired_at_a_copy(protocol: Protocol) -> None:
     """Its manifest came late to an emptied place, where the seal of BASE, and NEW, are still to come."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
     copy, chunk = stage.half_copy(BASE), Key("chunk", BASE, 200)
@@ -278,7 +278,7 @@ def another_attempt_is_repaired_at_a_copy(protocol: Protocol) -> None:
 
 def copy_in_use_is_copied_into_again(protocol: Protocol) -> None:
     """The first place deletes what a backup of the second one needs."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     copy = stage.half_copy(BASE)
     copy.place.original = None
@@ -291,7 +291,7 @@ def copy_in_use_is_copied_into_again(protocol: Protocol) -> None:
 
 def base_is_deleted_while_a_roll_is_made(protocol: Protocol) -> None:
     """LAST came when the manifests had been listed, and its base BASE has a tomb when the tombs are."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE)
     deletion = stage.deletion(OLD).until("LIST", "manifest")
@@ -304,7 +304,7 @@ def base_is_deleted_while_a_roll_is_made(protocol: Protocol) -> None:
 
 
 def backup_is_sealed_while_a_roll_is_made(protocol: Protocol) -> None:
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.back_up(BASE)
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
     deletion = stage.deletion(BASE).until("LIST", "manifest")
@@ -315,9 +315,9 @@ def backup_is_sealed_while_a_roll_is_made(protocol: Protocol) -> None:
     stage.collect()
 
 
-def patched(protocol: Protocol) -> tuple[Stage, Key]:
+def patched(protocol: Protocol) -> tuple[DirectedModel, Key]:
     """Returns the pack of BASE too."""
-    stage = Stage(protocol)
+    stage = DirectedModel(protocol)
     stage.place.has_patches = True
     stage.back_up(OLD)
     stage.back_up(BASE, OLD)

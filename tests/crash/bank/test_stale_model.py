@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.model.director import Stage
+from tests.model.director import DirectedModel
 from tests.model.place import Violation
 from tests.model.protocol import PROTOCOL
 from tests.model.replicas import ReplicatedStore
@@ -156,7 +156,7 @@ DIRECTED = {
 
 
 def play(rule, protocol):
-    stage = Stage(protocol, ReplicatedStore)
+    stage = DirectedModel(protocol, ReplicatedStore)
     DIRECTED[rule](stage, stage.place.store)
 
 

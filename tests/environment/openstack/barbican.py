@@ -33,7 +33,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
     from tests.environment.rig import Rig
 
 NAME = "barbican"
@@ -76,7 +76,7 @@ def part() -> Part:
     )
 
 
-def _service(site: Site) -> Service:
+def _service(site: OpenStackSite) -> Service:
     name = f"{site.name}.{NAME}"
     environment = service_environment(site)
     modules = PACKAGES.folder(site.rig)

@@ -19,7 +19,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
     from tests.environment.rig import Rig
 
 NAME = "cinder-backup"
@@ -61,7 +61,7 @@ def part() -> Part:
     )
 
 
-def _service(site: Site, compression: str) -> Service:
+def _service(site: OpenStackSite, compression: str) -> Service:
     name = service_name(site.letter, compression)
     environment = service_environment(site)
     modules = os.pathsep.join([environment["PYTHONPATH"], str(PACKAGES.folder(site.rig))])
@@ -89,5 +89,5 @@ def _service(site: Site, compression: str) -> Service:
     )
 
 
-def _settings(site: Site, compression: str) -> Path:
+def _settings(site: OpenStackSite, compression: str) -> Path:
     return site.folder / "etc" / f"cinder-backup-{compression}.conf"

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from tests.environment.openstack.rest import RestError
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 
-def fresh_service(site: Site, binary: str, began: float, host: str | None = None) -> bool:
+def fresh_service(site: OpenStackSite, binary: str, began: float, host: str | None = None) -> bool:
     """Whether `binary` (on `host`, if given) has reported after `began` (seconds since the epoch).
 
     `state` alone is not to be trusted: a killed one stays "up" for service_down_time.
@@ -24,12 +24,12 @@ def fresh_service(site: Site, binary: str, began: float, host: str | None = None
     return False
 
 
-def has_pools(site: Site) -> bool:
+def has_pools(site: OpenStackSite) -> bool:
     """Whether the scheduler knows where to put a volume."""
     return bool(_get(site, "/scheduler-stats/get_pools").get("pools"))
 
 
-def _get(site: Site, path: str) -> dict:  # type: ignore[type-arg]
+def _get(site: OpenStackSite, path: str) -> dict:  # type: ignore[type-arg]
     """The answer; {} while nobody answers well."""
     try:
         return dict(site.admin.call("GET", site.volume_url + path))

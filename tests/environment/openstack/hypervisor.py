@@ -19,7 +19,7 @@ from tests.environment import apt
 from tests.environment.commands import succeeds
 from tests.environment.openstack import ceph, databases, installation, nova
 from tests.environment.openstack.services import DRIVERS
-from tests.environment.openstack.site import Site
+from tests.environment.openstack.site import OpenStackSite
 from tests.environment.part import Part
 from tests.environment.service import Service
 
@@ -74,7 +74,7 @@ def part() -> Part:
 
 
 @contextmanager
-def root_disks_on_ceph(site: Site) -> Iterator[None]:
+def root_disks_on_ceph(site: OpenStackSite) -> Iterator[None]:
     """Inside, new root disks at this site are RBD images. The host restarts before and after, so it must be empty."""
     ceph.make_pool(site.rig, ROOT_DISK_POOL)
     uuid, _key = ceph.admin_secret(site.rig)
@@ -96,7 +96,7 @@ def remove_taps(state: Path) -> None:
             succeeds("ip", "link", "delete", device)
 
 
-def _restart(site: Site) -> None:
+def _restart(site: OpenStackSite) -> None:
     name = _compute(site).name
     site.rig.supervisor.stop(name)
     # The host counts as ready once it has reported the trait.
@@ -121,7 +121,7 @@ def _write_ceph_secret(rig: Rig, folder: Path) -> None:
     (folder / f"{uuid}.base64").write_text(key)
 
 
-def _create_flavor(site: Site) -> None:
+def _create_flavor(site: OpenStackSite) -> None:
     url = f"{site.compute_url}/flavors"
     if all(each["id"] != FLAVOR_ID for each in site.admin.call("GET", url)["flavors"]):
         site.admin.call(
@@ -131,7 +131,7 @@ def _create_flavor(site: Site) -> None:
         site.admin.call("POST", f"{url}/{flavor}/os-extra_specs", {"extra_specs": {f"trait:{TRAIT}": rule}})
 
 
-def _compute(site: Site) -> Service:
+def _compute(site: OpenStackSite) -> Service:
     folder, name, placement = site.folder / NAME, f"{site.name}.{NAME}", f"placement_{site.letter}"
     reported = f"{placement}.resource_provider_traits join {placement}.traits on id = trait_id where name = '{TRAIT}'"
     usual = nova.daemon(site, "nova-compute", reported)

@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING
 from tests.environment.openstack import ceph
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 CLIENTS = {1: "luminous", 2: "mimic"}
 """The oldest client that the cluster serves, by the clone format that follows from it."""
 
 
 @contextmanager
-def images_on_ceph(site: Site, clone_format: int) -> Iterator[None]:
+def images_on_ceph(site: OpenStackSite, clone_format: int) -> Iterator[None]:
     """Inside, what is uploaded to this site goes to Ceph; images in files stay readable. Before its end
     delete what was made: Glance forgets where they lie. Needs a site whose volumes are on RBD."""
     if site.backend != "rbd":
@@ -47,16 +47,16 @@ def images_on_ceph(site: Site, clone_format: int) -> Iterator[None]:
         set_clone_format(site, 1)
 
 
-def empty_trash(site: Site) -> None:
+def empty_trash(site: OpenStackSite) -> None:
     """Frees what Glance has put into Ceph's trash, which nobody else does: not Glance, nor Cinder when the
     last clone goes. CommandFailed when one of it still has clones."""
     ceph.empty_trash(site.rig, ceph.image_pool(site.letter))
 
 
-def parent_of(site: Site, volume_id: str) -> str:
+def parent_of(site: OpenStackSite, volume_id: str) -> str:
     """The `pool/image@snapshot` that a volume on RBD is a clone of; empty when it is none."""
     return ceph.rbd_parent(site.rig, ceph.pool(site.letter), f"volume-{volume_id}")
 
 
-def set_clone_format(site: Site, clone_format: int) -> None:
+def set_clone_format(site: OpenStackSite, clone_format: int) -> None:
     ceph.ceph(site.rig, "osd", "set-require-min-compat-client", CLIENTS[clone_format])

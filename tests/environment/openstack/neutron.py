@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from tests.environment import loopback
 from tests.environment.openstack import databases, installation, schemas, seed
 from tests.environment.openstack.services import DRIVERS, service_environment, web_service
-from tests.environment.openstack.site import Site
+from tests.environment.openstack.site import OpenStackSite
 from tests.environment.part import Part
 from tests.environment.service import Service
 
@@ -53,7 +53,7 @@ def part() -> Part:
     return replace(module, prepare=PACKAGES.install, announce=PACKAGES.announce, optional=True)
 
 
-def stand_in(site: Site) -> Service:
+def stand_in(site: OpenStackSite) -> Service:
     name = f"{site.name}.no-networks"
     return Service(
         name=name,
@@ -65,7 +65,7 @@ def stand_in(site: Site) -> Service:
     )
 
 
-def ensure_answers(site: Site) -> None:
+def ensure_answers(site: OpenStackSite) -> None:
     """Start the stand-in, unless the real Neutron runs."""
     if site.rig.supervisor.is_running(_api(site).name):
         return
@@ -78,11 +78,11 @@ def ensure_answers(site: Site) -> None:
     site.rig.wait_ready(service.name)
 
 
-def _url(site: Site) -> str:
+def _url(site: OpenStackSite) -> str:
     return f"http://127.0.0.1:{site.port(NAME)}"
 
 
-def _register_driver(site: Site) -> None:
+def _register_driver(site: OpenStackSite) -> None:
     """Neutron loads mechanism drivers only through the entry points of a package."""
     package = site.folder / NAME / "python" / "rig_neutron-1.dist-info"
     package.mkdir(parents=True, exist_ok=True)
@@ -90,7 +90,7 @@ def _register_driver(site: Site) -> None:
     (package / "entry_points.txt").write_text("[neutron.ml2.mechanism_drivers]\nrig = rig_neutron:Driver\n")
 
 
-def _environment(site: Site) -> dict[str, str]:
+def _environment(site: OpenStackSite) -> dict[str, str]:
     folder = site.folder / NAME
     return {
         **service_environment(site),
@@ -101,7 +101,7 @@ def _environment(site: Site) -> dict[str, str]:
     }
 
 
-def _api(site: Site) -> Service:
+def _api(site: OpenStackSite) -> Service:
     service = web_service(site, NAME, f"{_url(site)}/", (200,), 8)
     env = {**service.env, **_environment(site)}
     # Nova does not retry a request on an idle connection that is just being closed.

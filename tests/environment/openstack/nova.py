@@ -16,9 +16,9 @@ from uuid import UUID
 
 from tests.environment import apt
 from tests.environment.openstack import ceph, databases, disks, installation, neutron, schemas
-from tests.environment.openstack.rest import Cloud
+from tests.environment.openstack.rest import RestClient
 from tests.environment.openstack.services import DRIVERS, READY_TIMEOUT_SECONDS, service_environment, web_service
-from tests.environment.openstack.site import Site
+from tests.environment.openstack.site import OpenStackSite
 from tests.environment.part import Part, start_all
 from tests.environment.paths import CLONE
 from tests.environment.service import Service, ServiceFailed
@@ -40,9 +40,9 @@ SYNC = {
 }
 
 
-def server(site: Site, project: str, name: str) -> str:
+def server(site: OpenStackSite, project: str, name: str) -> str:
     """Return the id of the project's server of this name, once it is active. Creates it if there is none."""
-    member = Cloud(site.auth_url, project, f"rig-{project}", project)
+    member = RestClient(site.auth_url, project, f"rig-{project}", project)
     url = f"{site.compute_url}/servers"
     found = [each for each in member.call("GET", url)["servers"] if each["name"] == name]
     body = {"server": {"name": name, "imageRef": IMAGE_ID, "flavorRef": FLAVOR_ID, "networks": "none"}}
@@ -55,7 +55,7 @@ def server(site: Site, project: str, name: str) -> str:
     return str(made["id"])
 
 
-def disks_of(site: Site, server_id: str) -> Path:
+def disks_of(site: OpenStackSite, server_id: str) -> Path:
     """Return the folder that is the server's /dev/disk/by-id."""
     return site.folder / NAME / "disks" / server_id
 
@@ -117,7 +117,7 @@ def part() -> Part:
     return replace(module, prepare=PACKAGES.install, optional=True)
 
 
-def _create_databases(site: Site) -> None:
+def _create_databases(site: OpenStackSite) -> None:
     rig, letter = site.rig, site.letter
     commands = {name: (*_command(site, program), *words) for name, (program, *words) in SYNC.items()}
     dumps = schemas.create(rig, letter, PACKAGES.folder(rig).name, commands, _environment(site))
@@ -133,7 +133,7 @@ def _create_databases(site: Site) -> None:
     )
 
 
-def _database_url(site: Site, name: str) -> str:
+def _database_url(site: OpenStackSite, name: str) -> str:
     return databases.database_url(site.rig, schemas.database(name, site.letter))
 
 
@@ -152,7 +152,7 @@ def _steps(rig: Rig) -> list[list[Service]]:
     return [first, second, third]
 
 
-def _environment(site: Site) -> dict[str, str]:
+def _environment(site: OpenStackSite) -> dict[str, str]:
     packages = PACKAGES.folder(site.rig)
     return {
         **service_environment(site),
@@ -165,12 +165,12 @@ def _environment(site: Site) -> dict[str, str]:
     }
 
 
-def _command(site: Site, program: str | Path) -> tuple[str, ...]:
+def _command(site: OpenStackSite, program: str | Path) -> tuple[str, ...]:
     python, script = installation.program(site.rig, "python"), PACKAGES.folder(site.rig) / "bin" / program
     return str(python), str(script), "--config-file", str(site.folder / NAME / "nova.conf")
 
 
-def _api(site: Site, kind: str, module: str) -> Service:
+def _api(site: OpenStackSite, kind: str, module: str) -> Service:
     service = web_service(site, kind, f"http://127.0.0.1:{site.port(kind)}/", (200,), 8)
     env = {**service.env, **_environment(site), "RIG_APPLICATION": f"{module}:application"}
     if kind == "placement":
@@ -179,7 +179,7 @@ def _api(site: Site, kind: str, module: str) -> Service:
     return replace(service, env=env)
 
 
-def daemon(site: Site, program: str, rows_when_ready: str) -> Service:
+def daemon(site: OpenStackSite, program: str, rows_when_ready: str) -> Service:
     """Return a Nova daemon, which is ready once `select 1 from ROWS_WHEN_READY` finds a row."""
     name = f"{site.name}.{program}"
     return Service(

@@ -32,7 +32,7 @@ def status_of(url: str) -> int | None:
         return None
 
 
-class Cloud:
+class RestClient:
     """One user's calls to one site. Keeps its token, and gets a new one when it is refused."""
 
     def __init__(self, auth_url: str, user: str, password: str, project: str) -> None:

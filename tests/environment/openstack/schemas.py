@@ -15,7 +15,7 @@ from tests.environment.openstack import databases
 from tests.environment.openstack.template import TEMPLATES
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
     from tests.environment.rig import Rig
 
 # Service -> the command that makes its tables; the settings file follows --config-file.
@@ -28,7 +28,7 @@ SYNC: dict[str, tuple[str, tuple[str, ...]]] = {
 _turn = threading.Lock()
 
 
-def load(site: Site) -> None:
+def load(site: OpenStackSite) -> None:
     """Makes the site's three databases."""
     commands = {
         service: (str(site.venv / "bin" / program), "--config-file", str(site.settings(service)), *words)

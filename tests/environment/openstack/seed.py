@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.environment.commands import run
-from tests.environment.openstack.rest import Cloud
+from tests.environment.openstack.rest import RestClient
 from tests.environment.openstack.services import service_environment
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 CREDENTIALS = "credentials.json"
 CREDENTIAL_NAME = "cinderbank"
@@ -27,7 +27,7 @@ SHARED_QUOTA = {"volumes": 100, "snapshots": 100}
 than Cinder's ten. All other projects have the defaults."""
 
 
-def bootstrap(site: Site) -> None:
+def bootstrap(site: OpenStackSite) -> None:
     """Keystone's own first user, project, roles and endpoint; nothing new when run again."""
     from tests.environment.openstack.site import ADMIN_PASSWORD
 
@@ -42,7 +42,7 @@ def bootstrap(site: Site) -> None:
     )  # fmt: skip
 
 
-def identity(site: Site) -> None:
+def identity(site: OpenStackSite) -> None:
     """Service users, catalogue, and the projects with a user and an application credential each."""
     _service_users(site)
     _catalogue(site)
@@ -54,7 +54,7 @@ def identity(site: Site) -> None:
     os.replace(aside, path)
 
 
-def volume_types(site: Site) -> None:
+def volume_types(site: OpenStackSite) -> None:
     """A type named like the back end, and `luks` on RBD, whose volumes are encrypted, where wanted."""
     url = f"{site.volume_url}/types"
     there = {each["name"] for each in site.admin.call("GET", f"{url}?is_public=None")["volume_types"]}
@@ -69,18 +69,18 @@ def volume_types(site: Site) -> None:
             site.admin.call("POST", f"{url}/{made['id']}/encryption", encryption)
 
 
-def quota(site: Site) -> None:
+def quota(site: OpenStackSite) -> None:
     """Raises the quota of the site's first project, as an administrator would."""
     project_id = site.projects[PROJECTS[site.letter][0]]["project_id"]
     site.admin.call("PUT", f"{site.volume_url}/os-quota-sets/{project_id}", {"quota_set": SHARED_QUOTA})
 
 
-def cloud_names(sites: list[Site]) -> list[str]:
+def cloud_names(sites: list[OpenStackSite]) -> list[str]:
     letters = [site.letter for site in sites]
     return [name for name, (letter, _) in CLOUDS.items() if letter in letters] + [f"{each}-admin" for each in letters]
 
 
-def write_clouds(sites: list[Site], path: Path, own_project: str | None = None) -> None:
+def write_clouds(sites: list[OpenStackSite], path: Path, own_project: str | None = None) -> None:
     """clouds.yaml, written as JSON: every YAML reader takes it, and we need no library.
 
     With `own_project` the clouds that are named like a site are projects of that name, made if they are not there, for
@@ -122,11 +122,11 @@ def write_clouds(sites: list[Site], path: Path, own_project: str | None = None) 
     os.replace(aside, path)
 
 
-def _common(site: Site) -> dict[str, Any]:
+def _common(site: OpenStackSite) -> dict[str, Any]:
     return {"region_name": site.region, "identity_api_version": "3", "interface": "public"}
 
 
-def _service_users(site: Site) -> None:
+def _service_users(site: OpenStackSite) -> None:
     from tests.environment.openstack.site import SERVICE_PASSWORD
 
     role_ids = {name: _ensure(site, "role", name)["id"] for name in ("service", "admin")}
@@ -137,7 +137,7 @@ def _service_users(site: Site) -> None:
             _grant(site, project["id"], user["id"], role_id)
 
 
-def _catalogue(site: Site) -> None:
+def _catalogue(site: OpenStackSite) -> None:
     add_to_catalog(site, "glance", "image", site.image_url)
     add_to_catalog(site, "cinder", *site.volume_service)
     # Nobody listens there until `up --only barbican`.
@@ -146,7 +146,7 @@ def _catalogue(site: Site) -> None:
     add_to_catalog(site, "nova", "compute", site.compute_url)
 
 
-def add_to_catalog(site: Site, name: str, kind: str, url: str) -> None:
+def add_to_catalog(site: OpenStackSite, name: str, kind: str, url: str) -> None:
     service = _ensure(site, "service", name, type=kind)
     endpoints = site.admin.identity("GET", f"/endpoints?service_id={service['id']}")["endpoints"]
     there = {each["interface"] for each in endpoints}
@@ -156,7 +156,7 @@ def add_to_catalog(site: Site, name: str, kind: str, url: str) -> None:
             site.admin.identity("POST", "/endpoints", {"endpoint": endpoint})
 
 
-def _project(site: Site, name: str) -> dict[str, str]:
+def _project(site: OpenStackSite, name: str) -> dict[str, str]:
     password = f"rig-{name}"
     project = _ensure(site, "project", name, domain_id="default")
     user = _ensure(site, "user", name, domain_id="default", password=password)
@@ -171,10 +171,10 @@ def _project(site: Site, name: str) -> dict[str, str]:
     }
 
 
-def _application_credential(site: Site, user_id: str, name: str, password: str) -> dict[str, str]:
+def _application_credential(site: OpenStackSite, user_id: str, name: str, password: str) -> dict[str, str]:
     """A new one: its secret is told only once, so one of an interrupted `up` is of no use."""
     path = f"/users/{user_id}/application_credentials"
-    cloud = Cloud(site.auth_url, name, password, name)
+    cloud = RestClient(site.auth_url, name, password, name)
     for old in cloud.identity("GET", path)["application_credentials"]:
         if old["name"] == CREDENTIAL_NAME:
             cloud.identity("DELETE", f"{path}/{old['id']}")
@@ -183,7 +183,7 @@ def _application_credential(site: Site, user_id: str, name: str, password: str) 
     return made
 
 
-def _ensure(site: Site, kind: str, name: str, **values: Any) -> dict[str, Any]:
+def _ensure(site: OpenStackSite, kind: str, name: str, **values: Any) -> dict[str, Any]:
     """The thing of this kind and name, made if it is not there."""
     found: list[dict[str, Any]] = site.admin.identity("GET", f"/{kind}s?name={name}")[f"{kind}s"]
     if found:
@@ -192,5 +192,5 @@ def _ensure(site: Site, kind: str, name: str, **values: Any) -> dict[str, Any]:
     return made
 
 
-def _grant(site: Site, project_id: str, user_id: str, role_id: str) -> None:
+def _grant(site: OpenStackSite, project_id: str, user_id: str, role_id: str) -> None:
     site.admin.identity("PUT", f"/projects/{project_id}/users/{user_id}/roles/{role_id}")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 DRIVERS = Path(__file__).with_name("drivers")
 # A busy machine of two cores takes most of a minute for ten Python services at once.
@@ -17,7 +17,7 @@ READY_TIMEOUT_SECONDS = 600
 KEYSTONE_THREADS = 1
 
 
-def site_services(site: Site) -> list[Service]:
+def site_services(site: OpenStackSite) -> list[Service]:
     """In the order in which they are best started."""
     return [
         web_service(site, "keystone", f"{site.auth_url}", (200,), KEYSTONE_THREADS),
@@ -28,7 +28,7 @@ def site_services(site: Site) -> list[Service]:
     ]
 
 
-def service_environment(site: Site) -> dict[str, str]:
+def service_environment(site: OpenStackSite) -> dict[str, str]:
     programs = site.venv / "bin"
     return {
         "PATH": f"{programs}:{os.environ.get('PATH', '/usr/sbin:/usr/bin:/sbin:/bin')}",
@@ -44,7 +44,7 @@ def service_environment(site: Site) -> dict[str, str]:
     }
 
 
-def web_service(site: Site, kind: str, probe: str, good: tuple[int, ...], threads: int) -> Service:
+def web_service(site: OpenStackSite, kind: str, probe: str, good: tuple[int, ...], threads: int) -> Service:
     name = f"{site.name}.{kind}"
     return Service(
         name=name,
@@ -65,7 +65,7 @@ def web_service(site: Site, kind: str, probe: str, good: tuple[int, ...], thread
     )
 
 
-def _cinder(site: Site, binary: str) -> Service:
+def _cinder(site: OpenStackSite, binary: str) -> Service:
     name = f"{site.name}.{binary}"
     is_api = binary == "cinder-api"
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from tests.environment.openstack import ceph, databases, installation, schemas, seed, volumes
 from tests.environment.openstack.cinder_state import fresh_service, has_pools
-from tests.environment.openstack.rest import Cloud, status_of
+from tests.environment.openstack.rest import RestClient, status_of
 from tests.environment.openstack.services import site_services
 from tests.environment.openstack.template import render
 from tests.environment.part import Environment, Part
@@ -29,7 +29,7 @@ SETTINGS = {"keystone": "keystone.conf", "glance": "glance-api.conf", "cinder": 
 Options = Mapping[str, Mapping[str, str]]
 
 
-class Site:
+class OpenStackSite:
     """OpenStack site "a" or "b". Same kind of cloud, nothing in common but the machine."""
 
     def __init__(self, rig: Rig, letter: str) -> None:
@@ -43,7 +43,7 @@ class Site:
         self.volume_url = f"http://127.0.0.1:{self.port('cinder')}/v3"
         self.key_manager_url = f"http://127.0.0.1:{self.port('barbican')}"
         self.compute_url = f"http://127.0.0.1:{self.port('nova')}/v2.1"
-        self.admin = Cloud(self.auth_url, "admin", ADMIN_PASSWORD, "admin")
+        self.admin = RestClient(self.auth_url, "admin", ADMIN_PASSWORD, "admin")
 
     @property
     def venv(self) -> Path:
@@ -255,7 +255,7 @@ def _as_settings(options: Options) -> str:
 # The part of the rig that a site is.
 
 
-def before_start(site: Site) -> None:
+def before_start(site: OpenStackSite) -> None:
     if site.backend == "rbd":
         installation.link_ceph_modules(site.venv)
     site.render_settings()
@@ -266,7 +266,7 @@ def before_start(site: Site) -> None:
         loaded.touch()
 
 
-def start(site: Site) -> None:
+def start(site: OpenStackSite) -> None:
     """Starts all five at once. Cinder becomes ready only when its user is there, so seed between."""
     rig = site.rig
     names = [service.name for service in site_services(site)]

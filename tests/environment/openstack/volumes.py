@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from tests.environment.openstack import ceph
 
 if TYPE_CHECKING:
-    from tests.environment.openstack.site import Site
+    from tests.environment.openstack.site import OpenStackSite
 
 BLOCK_BYTES = 1024**2
 
@@ -24,21 +24,21 @@ class VolumeUnreadable(Exception):
     """The back end does not have the volume, or could not read or write it."""
 
 
-def blocks(site: Site, volume_id: str) -> Iterator[bytes]:
+def blocks(site: OpenStackSite, volume_id: str) -> Iterator[bytes]:
     """The volume's bytes in order. An encrypted volume's are the encrypted ones."""
     if _is_on_rbd(site, volume_id):
         return _rbd(site, volume_id)
     return _file(nfs_file(site, volume_id))
 
 
-def sha256(site: Site, volume_id: str) -> str:
+def sha256(site: OpenStackSite, volume_id: str) -> str:
     digest = hashlib.sha256()
     for block in blocks(site, volume_id):
         digest.update(block)
     return digest.hexdigest()
 
 
-def write(site: Site, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> None:
+def write(site: OpenStackSite, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> None:
     """Writes bytes at offsets, in this order, into a volume that nobody uses, past Cinder."""
     if _is_on_rbd(site, volume_id):
         _write_rbd(site, volume_id, pieces)
@@ -49,18 +49,18 @@ def write(site: Site, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> No
             file.write(data)
 
 
-def _is_on_rbd(site: Site, volume_id: str) -> bool:
+def _is_on_rbd(site: OpenStackSite, volume_id: str) -> bool:
     """So are the encrypted volumes of an NFS site (barbican.py)."""
     if site.backend == "rbd":
         return True
     return site.encrypted_volumes.exists() and not _nfs_path(site, volume_id).exists()
 
 
-def _nfs_path(site: Site, volume_id: str) -> Path:
+def _nfs_path(site: OpenStackSite, volume_id: str) -> Path:
     return site.folder / "export" / f"volume-{volume_id}"
 
 
-def nfs_file(site: Site, volume_id: str) -> Path:
+def nfs_file(site: OpenStackSite, volume_id: str) -> Path:
     """The raw file of a volume of an NFS site, in the folder that the site's share is."""
     path = _nfs_path(site, volume_id)
     if not path.exists():
@@ -82,14 +82,14 @@ def _file(path: Path) -> Iterator[bytes]:
             yield zeros[: size_bytes - offset] if is_hole else os.pread(source.fileno(), BLOCK_BYTES, offset)
 
 
-def _rbd(site: Site, volume_id: str) -> Iterator[bytes]:
+def _rbd(site: OpenStackSite, volume_id: str) -> Iterator[bytes]:
     with tempfile.TemporaryDirectory(dir=site.folder) as folder:
         sparse = Path(folder, "volume")
         _run_rbd(site, "export", "--no-progress", f"{ceph.pool(site.letter)}/volume-{volume_id}", str(sparse))
         yield from _file(sparse)
 
 
-def _write_rbd(site: Site, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> None:
+def _write_rbd(site: OpenStackSite, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> None:
     """As a diff of Ceph's own format 1 (doc/dev/rbd-diff): header, size, writes, end."""
     image = f"{ceph.pool(site.letter)}/volume-{volume_id}"
     size_bytes = json.loads(_run_rbd(site, "info", "--format", "json", image))["size"]
@@ -107,7 +107,7 @@ def _write_rbd(site: Site, volume_id: str, pieces: Iterable[tuple[int, bytes]]) 
         raise VolumeUnreadable(f"{image}: {said[-500:]}")
 
 
-def _run_rbd(site: Site, *words: str) -> bytes:
+def _run_rbd(site: OpenStackSite, *words: str) -> bytes:
     done = subprocess.run(_rbd_command(site, *words), capture_output=True, check=False)
     if done.returncode != 0:
         said = done.stderr.decode(errors="replace").strip()
@@ -115,5 +115,5 @@ def _run_rbd(site: Site, *words: str) -> bytes:
     return done.stdout
 
 
-def _rbd_command(site: Site, *words: str) -> list[str]:
+def _rbd_command(site: OpenStackSite, *words: str) -> list[str]:
     return ["rbd", "--conf", str(ceph.settings(site.rig)), *words]

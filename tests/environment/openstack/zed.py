@@ -44,7 +44,7 @@ APPLICATIONS = {
 }
 
 
-class ZedSite(site.Site):
+class ZedSite(site.OpenStackSite):
     """What differs from the current release."""
 
     def __init__(self, rig: Rig) -> None:

@@ -48,9 +48,9 @@ def main(release):
 def cluster(release, tree):
     from tests.fixtures.installation import Installation
     from tests.fixtures.required import required_rig
-    from tests.fixtures.site import Stage
+    from tests.fixtures.site import RealServices
 
-    with Installation(Stage(required_rig()).site("a"), release) as old:
+    with Installation(RealServices(required_rig()).site("a"), release) as old:
         old.complete_samples(tree)
         old.home.run("patch", "bank", "main", "--type=merge", "-p", '{"spec": {"catalog": {"interval": "5s"}}}')
         old.home.wait("bank", "main", lambda o: o["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=60)
@@ -141,7 +141,7 @@ def state_of(site, kind, spec, status):
 
 
 def policies():
-    from tests.unit.controllers.policy.test_reconciler import House
+    from tests.unit.controllers.policy.test_reconciler import PolicyOperator
     from tests.unit.policy.children import volume
 
     spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
@@ -149,10 +149,10 @@ def policies():
     def state(scenario):
         return {"scenario": scenario, "time": house.clock.now(), "objects": house.kube.objects}
 
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     house.days(2)
     yield state("between-runs")
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one tick creates backups of
     house.clock.advance(86400)
     house.tick()

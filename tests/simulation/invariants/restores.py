@@ -1,4 +1,4 @@
-"""The invariants of every `restore` and `rollback` that exits with 0, at any site. `Site.command` calls them.
+"""The invariants of every `restore` and `rollback` that exits with 0, at any site. `SimulatedSite.command` calls them.
 
 They compare the contents of the volumes with the team's own record. The command's output only tells them what it has
 announced, and which VolumeRestores belong to it. The message of a violation begins with the name of the invariant.

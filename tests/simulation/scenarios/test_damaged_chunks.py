@@ -5,13 +5,13 @@ import json
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
-from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, Shop
+from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, ShopWithManualRuns
 from tests.simulation.support.clock import MINUTE
 
 
 def prepare(clock, folder):
     """The volume `files` gets a second backup, which shares its only chunk with the first."""
-    shop = Shop(clock, folder)
+    shop = ShopWithManualRuns(clock, folder)
     shop.trigger("nightly")
     shop.site.run(6 * MINUTE)
     return shop

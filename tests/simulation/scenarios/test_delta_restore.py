@@ -14,11 +14,11 @@ from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.recovery_site import STANDBY, RecoverySite
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 pytestmark = pytest.mark.timeout(1800)
 
-prepare = Shop
+prepare = SimulatedShop
 ROLLBACK = "rollback", "-l", "app=db", "--yes"
 
 

@@ -19,9 +19,9 @@ from tests.simulation.support.cluster import copied
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import POLICY, OtherSite, run_policy
 from tests.simulation.support.one_team.pvc_events import BY_LABEL
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
-prepare = Shop
+prepare = SimulatedShop
 PROTECT = ("init", "--failover-from=lost", "--site=site-b")
 CHOICE = "--site site-a or --site site-b"
 

@@ -2,12 +2,12 @@
 
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.paths import object_path, secret_path
-from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BACKUP, Shop
+from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BACKUP, ShopWithManualRuns
 from tests.simulation.support.clock import HOUR, MINUTE
 
 
 def prepare(clock, folder):
-    shop = Shop(clock, folder)
+    shop = ShopWithManualRuns(clock, folder)
     shop.site.exact_seconds = HOUR
     shop.site.run(2 * HOUR)  # Secrets that stay unchanged are read less and less often
     return shop

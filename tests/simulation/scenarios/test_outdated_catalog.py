@@ -4,7 +4,7 @@ import json
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path
-from tests.simulation.scenarios.test_policy_commands import Scene
+from tests.simulation.scenarios.test_policy_commands import SiteWithPolicy
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.messages import mentions
 
@@ -88,4 +88,4 @@ def test_lists_show_which_volume_is_the_restored_one(scene):
         assert scene.runs(words).count(f"Z from {old[:8]}") == 1
 
 
-prepare = Scene
+prepare = SiteWithPolicy

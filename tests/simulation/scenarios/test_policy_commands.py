@@ -7,15 +7,15 @@ from cinderbank.kube.paths import object_path, pvc_path
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import STATEFUL_SETS
 from tests.simulation.support.messages import mentions
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import Team
 
 
-class Scene:
+class SiteWithPolicy:
     """The policy db has made one backup of the PVCs data-db-0 and wal, which belong to two StatefulSets."""
 
     def __init__(self, clock, folder):
-        self.site = Site(clock, random.Random(1), folder)
+        self.site = SimulatedSite(clock, random.Random(1), folder)
         self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
         self.site.cloud.quotas[""]["volumes"] = 100
         self.site.on_backup = lambda *_: None
@@ -88,4 +88,4 @@ def test_describe_shows_the_backups_that_no_rule_covers(scene):
     assert mentions(scene.runs("describe policy/db"), "VolumesNotSelected", "1 VolumeBackups")
 
 
-prepare = Scene
+prepare = SiteWithPolicy

@@ -14,18 +14,18 @@ from cinderbank.model import API_VERSION
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import DISKS, Team
 
 BANK, BACKUP, POLICY, RESTORE = "BackupBank", "VolumeBackup", "VolumeBackupPolicy", "VolumeRestore"
 CLOUD = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}}
 
 
-class Shop:
+class ShopWithManualRuns:
     """Each volume has one backup. The policies run only when they are triggered."""
 
     def __init__(self, clock, folder):
-        self.site = Site(clock, random.Random(1), folder)
+        self.site = SimulatedSite(clock, random.Random(1), folder)
         self.team, self.kube, self.cloud = Team(self.site, random.Random(1)), self.site.kube, self.site.cloud
         self.cloud.quotas[""]["volumes"] = 100
         self.change(BANK, "main", copyTo=None)
@@ -310,4 +310,4 @@ def test_snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
     assert shop.policy("nightly").holds("BackupsSucceeded")
 
 
-prepare = Shop
+prepare = ShopWithManualRuns

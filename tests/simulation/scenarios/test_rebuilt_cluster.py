@@ -9,14 +9,14 @@ from cinderbank.model import API_VERSION
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team import events
-from tests.simulation.support.one_team.driver import Life
+from tests.simulation.support.one_team.driver import OneTeamSimulation
 
 PLACES = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}, "bankRef": {"name": "main"}}
 
 
-class Scene:
+class RebuildableSite:
     def __init__(self, clock, folder):
-        self.life = Life(clock, 1, folder)
+        self.life = OneTeamSimulation(clock, 1, folder)
         self.site, self.team, self.kube = self.life.site, self.life.team, self.life.kube
 
     def run(self, seconds):
@@ -229,4 +229,4 @@ def test_commands_schedule_and_delete(scene):
     assert scene.team.stored(disk) == [made]
 
 
-prepare = Scene
+prepare = RebuildableSite

@@ -18,7 +18,7 @@ from tests.simulation.scenarios.test_rollback_undo_and_reservation import _kill_
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.control_plane import PODS
 from tests.simulation.support.messages import mentions
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import Team
 
 RECORD = (OWNER_TAG, CONTROLLED_TAG, MANAGER_TAG)
@@ -39,11 +39,11 @@ RANDOM_NAMES = {**_owned("db.example.com/v1", "Database", controller=False), "la
 HELM = {"labels": {MANAGED_BY: "Helm"}, "annotations": {"meta.helm.sh/release-name": "shop"}}
 
 
-class Scene:
+class SiteWithManagedPvcs:
     """The policy `db` selects the PVCs that a scenario adds. The data of each is its name."""
 
     def __init__(self, clock, folder):
-        self.site = Site(clock, random.Random(1), folder)
+        self.site = SimulatedSite(clock, random.Random(1), folder)
         self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
         self.site.cloud.quotas[""]["volumes"] = 100
         self.site.on_backup = lambda *_: None
@@ -112,7 +112,7 @@ class Scene:
                 assert had.get(part, {}).items() <= found[name].get(part, {}).items(), found[name]
 
 
-prepare = Scene
+prepare = SiteWithManagedPvcs
 
 
 def test_only_the_pvcs_of_controllers_exist_before_the_sync(scene):

@@ -16,7 +16,7 @@ from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import OtherSite
 from tests.simulation.support.recovery_site import RecoverySite
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 RUNBOOK = "restore --all-pvcs --site=site-a --same-run --yes --wait"
 
@@ -393,4 +393,4 @@ def test_a_later_data_source_joins_the_run_of_the_others(shop):
     shop.has("first")
 
 
-prepare = Shop
+prepare = SimulatedShop

@@ -10,11 +10,11 @@ from cinderbank.mappings import deep_merge
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS
 from tests.simulation.support.one_team.other_site import run_policy
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 
 def prepare(clock, folder):
-    shop = Shop(clock, folder)
+    shop = SimulatedShop(clock, folder)
     shop.before, first = f"{clock.now():%FT%TZ}", shop.kube.get(pvc_path("team", "data-db-0"))
     metadata = {"name": "data-db-1", "labels": first["metadata"]["labels"], "annotations": {SELECTED_NODE: NODE}}
     shop.kube.create(pvc_path("team"), {"metadata": metadata, "spec": deep_merge(first["spec"], {"volumeName": None})})

@@ -15,7 +15,7 @@ from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.control_plane import STATEFUL_SETS
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.messages import mentions
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 REPLACE = "rollback -l app=db --yes"
 UNDO = "rollback -l app=db --undo --yes"
@@ -267,4 +267,4 @@ def test_each_namespace_restores_with_its_own_bank(shop):
     assert [each["metadata"]["namespace"] for each in shop.restores()] == ["spare"] * 2 + ["team"] * 2
 
 
-prepare = Shop
+prepare = SimulatedShop

@@ -9,7 +9,7 @@ from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
-from tests.simulation.scenarios.test_rebuilt_cluster import PLACES, Scene
+from tests.simulation.scenarios.test_rebuilt_cluster import PLACES, RebuildableSite
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.cluster import serve
 from tests.simulation.support.messages import mentions
@@ -196,4 +196,4 @@ def test_a_copy_in_another_namespace_deletes_none_of_an_earlier_release(scene):
     test_a_copy_in_another_namespace_deletes_nothing(scene, records_owner=False)
 
 
-prepare = Scene
+prepare = RebuildableSite

@@ -9,9 +9,9 @@ from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLAC
 from tests.simulation.scenarios.test_standby import _back_up, _change, _data, _synced, _with_each_transport
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.recovery_site import STANDBY
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
-prepare = Shop
+prepare = SimulatedShop
 
 
 @_with_each_transport

@@ -19,11 +19,11 @@ from tests.simulation.support.messages import mentions
 from tests.simulation.support.one_team.other_site import run_policy
 from tests.simulation.support.one_team.second_cluster import restore_objects
 from tests.simulation.support.recovery_site import STANDBY, RecoverySite
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 pytestmark = pytest.mark.timeout(1800)
 
-prepare = Shop
+prepare = SimulatedShop
 CREATE = "standby", "--all-pvcs", "--wait", "--timeout=20m"
 AS_IS = "--standby=as-is"
 

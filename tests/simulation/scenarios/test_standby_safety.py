@@ -25,11 +25,11 @@ from tests.simulation.support.control_plane import STATEFUL_SETS
 from tests.simulation.support.forks import in_fork
 from tests.simulation.support.one_team.other_site import run_policy
 from tests.simulation.support.recovery_site import STANDBY, RecoverySite
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 pytestmark = pytest.mark.timeout(1800)
 
-prepare = Shop
+prepare = SimulatedShop
 RESTORE = "restore", "--all-pvcs", "--site=site-a", "--yes", "--wait", "--timeout=20m"
 UNVERIFIED = "--set=allowUnverified=true"
 

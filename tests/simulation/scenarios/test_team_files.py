@@ -44,7 +44,7 @@ WORKLOAD = {
 }
 
 
-class Team(SharedCluster):
+class RestrictedTeam(SharedCluster):
     """The namespace `team` is `restricted`. Its PVC `data` has the backups "yesterday" and "today"."""
 
     def __init__(self, clock, folder):
@@ -149,7 +149,7 @@ class Team(SharedCluster):
         self.on_tick = lambda key: None
 
 
-prepare = Team
+prepare = RestrictedTeam
 
 
 def _is_restricted(pod):

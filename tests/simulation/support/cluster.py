@@ -122,7 +122,7 @@ class Objects(dict):
         return texts[path]
 
 
-class Cluster(FakeKube):
+class SimulatedKube(FakeKube):
     def __init__(self, clock, rng, containers):
         super().__init__()
         self.objects = Objects(self._deleted)

@@ -37,7 +37,7 @@ from tests.simulation.support.isolation_cases import (
 from tests.simulation.support.jobs import Jobs, read
 from tests.simulation.support.recovery_site import DirectJobs
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, Prefix, SharedCluster
-from tests.simulation.support.site import KEYSTONE, SETTINGS, Cloud, FakeClouds, OnFakes
+from tests.simulation.support.site import KEYSTONE, SETTINGS, FakeClouds, OnFakes, SimulatedCloud
 
 CANARY = "confidential"
 """Part of the other team's data, descriptions and Secrets. No test writes it into an object of the team."""
@@ -144,7 +144,7 @@ class TwoTeams(SharedCluster):
         ceph["directory"] = str(configured_cluster(folder / "ceph", KEYSTONE).directory)
         self.settings = SETTINGS | {"CINDERBANK_CEPH_CLUSTERS": json.dumps([ceph])}
         self.received, self.violations = [], []
-        self.own_cloud = Cloud(clock, Faults(), 0.5, 0, 0, 0, 0)
+        self.own_cloud = SimulatedCloud(clock, Faults(), 0.5, 0, 0, 0, 0)
         self.own_cloud.rng = random.Random(3)
         super().__init__(clock, folder)
         self.cloud.flattens_clones = True

@@ -4,7 +4,7 @@ import re
 from itertools import permutations
 
 COMMAND_LINE = re.compile(r"\A`cinderbank [^`]*` ended with \d+:")
-"""`Site.command` puts it before the output."""
+"""`SimulatedSite.command` puts it before the output."""
 SAME_SENTENCE = r"(?:(?!\. ).){0,100}"
 
 

@@ -11,7 +11,7 @@ from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.mappings import deep_merge
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 
 SECRETS = {
     "openstack": {"clouds.yaml": b"{}"},
@@ -67,7 +67,7 @@ class Prefix(ObjectStore):
         pass
 
 
-class SharedCluster(Site):
+class SharedCluster(SimulatedSite):
     operator_namespace = "cinderbank-system"
 
     def __init__(self, clock, folder, seed=1, staleness=None):

@@ -10,15 +10,15 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
 from cinderbank.ui.lists import build_lists
 from tests.simulation.support.clock import DAY, MINUTE
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import Team
 
 
-class Shop:
+class SimulatedShop:
     """Two claims under one policy. They had the data `first` and `second` in its runs, and have `live` now."""
 
     def __init__(self, clock, folder):
-        self.site = Site(clock, random.Random(1), folder)
+        self.site = SimulatedSite(clock, random.Random(1), folder)
         self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
         self.disks = self.team.of("db")
         self.site.cloud.quotas[""]["volumes"] = 100

@@ -34,7 +34,7 @@ from tests.fakes.nova import FakeNova
 from tests.fakes.object_store import MemoryStore, in_one_thread
 from tests.fakes.pods import FakeContainers
 from tests.simulation.support.clock import HOUR, MINUTE
-from tests.simulation.support.cluster import Cluster, Killed, serve
+from tests.simulation.support.cluster import Killed, SimulatedKube, serve
 from tests.simulation.support.control_plane import ControlPlane
 from tests.simulation.support.jobs import Jobs
 from tests.simulation.support.watches import NoStaleness, Watches
@@ -64,12 +64,12 @@ class LastingFaults(Faults):
         super()._raise(verb, when)
 
 
-class Cloud(FakeCloud):
+class SimulatedCloud(FakeCloud):
     def new_id(self, kind):
         return str(UUID(int=self.rng.getrandbits(128), version=4))
 
 
-class Store(MemoryStore):
+class SimulatedStore(MemoryStore):
     def __init__(self, clock, faults):
         super().__init__()
         self.clock, self.faults = clock, faults
@@ -148,7 +148,7 @@ class FakeClouds:
 
 
 class Mortal:
-    """The API server for the operator, which is killed with `Site.kill_chance` before or after each step of a swap."""
+    """The API server for the operator, which is killed with `SimulatedSite.kill_chance` before or after each step of a swap."""
 
     def __init__(self, site):
         self.site = site
@@ -246,7 +246,7 @@ class OnFakes(Operator):
         return now - self.stages.setdefault((key, status.get("phase"), status.get("set", {}).get("stage")), now)
 
 
-class Site:
+class SimulatedSite:
     settings, job_runner = SETTINGS, Jobs
     operator_namespace = ""
     exact_seconds = 2 * MINUTE
@@ -256,14 +256,14 @@ class Site:
         """With `is_served`, commands reach this cluster. Without `staleness`, the operator's view is always current."""
         self.staleness = staleness or NoStaleness()
         self.clock, self.folder, self.faults = clock, folder, LastingFaults()
-        self.cloud = Cloud(clock, self.faults, 0.5, 0, 0, 0, 0)
+        self.cloud = SimulatedCloud(clock, self.faults, 0.5, 0, 0, 0, 0)
         self.cloud.rng = rng
         self.containers = FakeContainers(clock, self.faults)
-        self.kube = Cluster(clock, rng, self.containers)
+        self.kube = SimulatedKube(clock, rng, self.containers)
         self.fate = random.Random(rng.random())
         self.plane = ControlPlane(self.kube, self.cloud, self.fate)
         self.kill_chance = 0
-        self.stores = defaultdict(lambda: Store(clock, self.faults))
+        self.stores = defaultdict(lambda: SimulatedStore(clock, self.faults))
         self.jobs = defaultdict(lambda: self.job_runner(self))
         self.ticks = defaultdict(int)
         self.on_backup = self.on_tick = lambda *_: None

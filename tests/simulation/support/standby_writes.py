@@ -28,7 +28,7 @@ from tests.fakes.glance_images import FakeGlance
 from tests.simulation.support.cached_functions import remember_results
 from tests.simulation.support.one_team.other_site import run_policy
 from tests.simulation.support.recovery_site import DirectJobs, RecoverySite
-from tests.simulation.support.shop import Shop
+from tests.simulation.support.shop import SimulatedShop
 
 KINDS = "VolumeStandby", "VolumeRestore"
 
@@ -103,7 +103,7 @@ def record_writes(site, note):
 
 def main(output, count, minutes, folder):
     remember_results()
-    shop = Shop(clock, folder)
+    shop = SimulatedShop(clock, folder)
     source, site = Source(shop, count), LargeSite(shop.team, "Device", random.Random(2))
 
     def wait_for(text):

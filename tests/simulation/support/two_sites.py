@@ -22,12 +22,12 @@ from tests.simulation.support.recovery_site import DirectJobs
 from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
 from tests.simulation.support.site import KEYSTONE, SETTINGS
-from tests.unit.openstack.cloud import PROJECT, REQUEST_ID, Answer, Cloud, Request
+from tests.unit.openstack.cloud import PROJECT, REQUEST_ID, Answer, Request, ScriptedCloud
 
 DB = f"{STATEFUL_SETS}/db"
 
 
-class CinderApi(Cloud):
+class CinderApi(ScriptedCloud):
     """Answers the reads of the CLI from a fake cloud, without a socket."""
 
     def __init__(self, cloud, url):

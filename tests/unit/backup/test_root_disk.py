@@ -136,7 +136,7 @@ def test_a_root_disk_as_a_volume(server, status, gib):
     assert (disk.status, disk.size_gib) == (status, gib)
 
 
-class Cloud:
+class RootDiskCloud:
     """What Nova, Glance and Cinder answer. The images become active just before Nova is asked."""
 
     def __init__(self, images, other_name=""):
@@ -173,18 +173,18 @@ LISTINGS = {
 
 @for_each_row(LISTINGS)
 def test_what_is_observed(images, is_ending, statuses, server):
-    found = Cloud(images).observe(is_ending=is_ending)
+    found = RootDiskCloud(images).observe(is_ending=is_ending)
     assert ([each.status for each in found.snapshots], found.server) == (statuses, server)
 
 
 TEMPORARY = intents.image_name(BACKUP_ID)
 QUOTA = {
-    "before the first try": (NEW, Cloud([], TEMPORARY), False),
-    "the image has vanished": (requested(1), Cloud([], TEMPORARY), True),
-    "Glance is full": (refused(OverQuota.default_reason), Cloud([], TEMPORARY), True),
-    "another error": (refused("Conflict"), Cloud([], TEMPORARY), False),
-    "a user's image frees nothing": (requested(1), Cloud([], "debian"), False),
-    "the image exists": (requested(1), Cloud([image()], TEMPORARY), False),
+    "before the first try": (NEW, RootDiskCloud([], TEMPORARY), False),
+    "the image has vanished": (requested(1), RootDiskCloud([], TEMPORARY), True),
+    "Glance is full": (refused(OverQuota.default_reason), RootDiskCloud([], TEMPORARY), True),
+    "another error": (refused("Conflict"), RootDiskCloud([], TEMPORARY), False),
+    "a user's image frees nothing": (requested(1), RootDiskCloud([], "debian"), False),
+    "the image exists": (requested(1), RootDiskCloud([image()], TEMPORARY), False),
 }
 
 
@@ -206,14 +206,14 @@ IMAGES = {
 
 @for_each_row(IMAGES)
 def test_an_image_as_a_snapshot(facts, gib, obstacle):
-    found = Cloud([facts]).observe(is_ending=True).snapshots[0]
+    found = RootDiskCloud([facts]).observe(is_ending=True).snapshots[0]
     assert found.size_gib == gib
     assert obstacle in found.obstacle and bool(found.obstacle) == bool(obstacle)
 
 
 def test_an_image_with_a_task_of_glance():
     importing = image("queued", is_importing=True, properties={"os_glance_import_task": "1"})
-    found = Cloud([importing]).observe(is_ending=True).snapshots[0]
+    found = RootDiskCloud([importing]).observe(is_ending=True).snapshots[0]
     assert (found.is_importing, found.properties) == (True, {})
 
 
@@ -228,11 +228,11 @@ MACHINE_TYPES = {
 
 @for_each_row(MACHINE_TYPES)
 def test_the_machine_type_is_one_that_every_distribution_has(of_host, expected):
-    stored = Cloud([image(properties={"hw_machine_type": of_host})]).observe().snapshots[0].properties
+    stored = RootDiskCloud([image(properties={"hw_machine_type": of_host})]).observe().snapshots[0].properties
     assert stored["hw_machine_type"] == expected
     assert stored.get("original_hw_machine_type", expected) == of_host
 
 
 def test_only_the_properties_for_a_restored_volume_are_kept():
     properties = dict.fromkeys(("hw_firmware_type", "instance_uuid", "user_id", "img_signature"), "value")
-    assert [*Cloud([image(properties=properties)]).observe().snapshots[0].properties] == ["hw_firmware_type"]
+    assert [*RootDiskCloud([image(properties=properties)]).observe().snapshots[0].properties] == ["hw_firmware_type"]

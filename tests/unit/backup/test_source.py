@@ -11,7 +11,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PVC_TAG_PREFIX
 from tests.fakes.nova import FakeNova
-from tests.unit.controllers.context.test_orphans import BACKUP, PATH, VOLUME, House
+from tests.unit.controllers.context.test_orphans import BACKUP, PATH, VOLUME, NamespaceWithBackup
 from tests.unit.controllers.policy import test_reconciler as policies
 from tests.unit.policy.children import volume_id
 
@@ -29,7 +29,7 @@ def add_claim(kube, name="data", volume=VOLUME, *, namespace="team", mode="Files
     kube.put(persistent_volume_path(pv), {"metadata": {"name": pv}, "spec": spec} | bound)
 
 
-class Site(House):
+class SiteWithPvcs(NamespaceWithBackup):
     def __init__(self):
         super().__init__()
         self.clients.auth_url, self.clients.nova = "https://keystone.example.org/v3", FakeNova(self.cloud)
@@ -88,12 +88,12 @@ class Site(House):
 
 @pytest.fixture
 def site():
-    return Site()
+    return SiteWithPvcs()
 
 
 @pytest.mark.parametrize(("mode", "fs"), [("Block", ""), ("Filesystem", "xfs")])
 def test_the_backup_of_a_policy_gives_its_claim_back(site, mode, fs):
-    policy = policies.House(selector={"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}, trigger="now")
+    policy = policies.PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}, trigger="now")
     site.cloud.add_volume(volume_id(1), status="in-use")
     for kube in (policy.kube, site.kube):
         add_claim(kube, volume=volume_id(1), mode=mode, fs=fs)

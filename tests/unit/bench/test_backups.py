@@ -4,14 +4,14 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.bench.backups import World
+from tests.bench.backups import BenchNamespace
 
 
 @pytest.mark.timeout(300)
 @pytest.mark.usefixtures("preloaded")
 def test_a_backup_completes_on_the_stand_ins() -> None:
     with ExitStack() as opened:
-        world = World(opened, 0)
+        world = BenchNamespace(opened, 0)
         counts = world.counted(world.one_backup)().counts
         log = world.operator.log.read_text()
     assert counts["S3 requests"] and counts["cloud requests"]

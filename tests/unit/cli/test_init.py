@@ -35,7 +35,7 @@ class Validating(kube_server.WatchedKube):
         return super().create(path, body | {"metadata": body["metadata"] | {"namespace": path.split("/")[-2]}})
 
 
-class Site:
+class InitTarget:
     def __init__(self, kube, s3, cloud, capsys):
         self.kube, self.s3, self.cloud, self.capsys = kube, s3, cloud, capsys
         self.credentials = cloud.application_credentials.stored
@@ -75,7 +75,7 @@ def site(cloud, s3, capsys, monkeypatch):
         monkeypatch.setenv("KUBECONFIG", "kube")
         monkeypatch.delenv("CINDERBANK_BANK_FILE")
         monkeypatch.setattr("cinderbank.client.cluster.POLL_SECONDS", 0.0)
-        yield Site(kube, s3, cloud, capsys)
+        yield InitTarget(kube, s3, cloud, capsys)
 
 
 def write_clouds(site, **changes):

@@ -24,7 +24,7 @@ def shown(moment):
     return moment.replace("T", " ")
 
 
-class Shop:
+class LockedBackups:
     def __init__(self, kube, capsys):
         self.kube, self._capsys = kube, capsys
 
@@ -59,7 +59,7 @@ def shop(bank_file, tmp_path, capsys, monkeypatch):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     with serving(kube := WatchedKube()) as kubeconfig:
         (tmp_path / "kubeconfig").write_text(json.dumps(kubeconfig))
-        found = Shop(kube, capsys)
+        found = LockedBackups(kube, capsys)
         found.bank()
         yield found
 

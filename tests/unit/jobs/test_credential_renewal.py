@@ -24,7 +24,7 @@ from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.backups import SITE, back_up, sample
 from tests.fakes.s3_server import serving
 from tests.fakes.sts import ROLE, Expiring, signer
-from tests.unit.kube.test_jobs import HOME, JOB, KEY, REQUEST, SECRETS, TEMPLATE, Cluster, ended
+from tests.unit.kube.test_jobs import HOME, JOB, KEY, REQUEST, SECRETS, TEMPLATE, KubeWithPodTemplate, ended
 
 OLD, NEW = S3Credentials("old", "old-secret", "old-token"), S3Credentials("new", "new-secret", "new-token")
 HERE, THERE = S3Location("https://s3.example.org", "here"), S3Location("https://s3.example.org", "there")
@@ -64,7 +64,7 @@ def test_only_stored_keys_change_and_only_for_the_same_place():
 
 @pytest.fixture
 def cluster():
-    return Cluster()
+    return KubeWithPodTemplate()
 
 
 @pytest.fixture

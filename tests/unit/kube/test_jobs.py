@@ -52,7 +52,7 @@ TEMPLATE = {
 }
 
 
-class Cluster(FakeKube):
+class KubeWithPodTemplate(FakeKube):
     """With a PodTemplate. A test adds the Pod of a Job."""
 
     def __init__(self) -> None:
@@ -77,12 +77,12 @@ class Cluster(FakeKube):
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+def cluster() -> KubeWithPodTemplate:
+    return KubeWithPodTemplate()
 
 
 @pytest.fixture
-def jobs(cluster: Cluster) -> Iterator[KubeJobs]:
+def jobs(cluster: KubeWithPodTemplate) -> Iterator[KubeJobs]:
     jobs = KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None)
     yield jobs
     jobs.close()
@@ -120,7 +120,13 @@ DIED = "TransferDied"
     ],
 )
 def test_an_unknown_state_is_never_an_end(
-    cluster: Cluster, jobs: KubeJobs, phase: str | None, state: Any, more: Any, job_end: str | None, expected: Any
+    cluster: KubeWithPodTemplate,
+    jobs: KubeJobs,
+    phase: str | None,
+    state: Any,
+    more: Any,
+    job_end: str | None,
+    expected: Any,
 ) -> None:
     jobs.of(KEY, ACCESS).start(REQUEST)
     if phase is not None:
@@ -147,7 +153,9 @@ def test_a_container_that_the_kernel_kills_for_its_memory_says_so(cluster, jobs)
     assert "jobs.resources" in facts.message
 
 
-def test_a_pod_that_does_not_start_says_why(cluster: Cluster, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pod_that_does_not_start_says_why(
+    cluster: KubeWithPodTemplate, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(runner, "MAX_START_SECONDS", -1.0)
     jobs.of(KEY, ACCESS).start(REQUEST)
     cluster.pod("Pending", {"waiting": {"reason": "ImagePullBackOff", "message": "no such image"}})
@@ -157,7 +165,7 @@ def test_a_pod_that_does_not_start_says_why(cluster: Cluster, jobs: KubeJobs, mo
     assert "ImagePullBackOff no such image" in facts.message
 
 
-def test_a_refusal_of_the_cluster_is_nobody_s_failure(cluster: Cluster, jobs: KubeJobs) -> None:
+def test_a_refusal_of_the_cluster_is_nobody_s_failure(cluster: KubeWithPodTemplate, jobs: KubeJobs) -> None:
     """Neither a quota nor a right nor a job file that is too long; and no Job stays without its file."""
     ours = jobs.of(KEY, ACCESS)
     for plural, refusal in (("jobs", Forbidden("exceeded quota")), ("secrets", InvalidSpec("too long"))):
@@ -173,7 +181,7 @@ def test_a_refusal_of_the_cluster_is_nobody_s_failure(cluster: Cluster, jobs: Ku
         ours.start(REQUEST)
 
 
-def test_a_job_keeps_the_template_and_never_runs_twice(cluster: Cluster, jobs: KubeJobs) -> None:
+def test_a_job_keeps_the_template_and_never_runs_twice(cluster: KubeWithPodTemplate, jobs: KubeJobs) -> None:
     jobs.of(KEY, ACCESS).start(REQUEST)
     job = cluster.objects[JOB]
     pod = job["spec"]["template"]["spec"]
@@ -210,7 +218,7 @@ def test_a_deletion_waits_for_a_pod_that_may_run_or_has_a_device(cluster, jobs, 
     assert cluster.propagation == expected and JOB not in cluster.objects
 
 
-def test_secrets_are_only_in_the_secret_of_the_job(cluster: Cluster, jobs: KubeJobs) -> None:
+def test_secrets_are_only_in_the_secret_of_the_job(cluster: KubeWithPodTemplate, jobs: KubeJobs) -> None:
     jobs.of(KEY, ACCESS).start(REQUEST)
     job = cluster.objects[JOB]
     assert SECRET not in json.dumps(job)
@@ -219,7 +227,7 @@ def test_secrets_are_only_in_the_secret_of_the_job(cluster: Cluster, jobs: KubeJ
 
 
 def test_a_new_operator_looks_at_the_objects_of_all_running_jobs(
-    cluster: Cluster, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch
+    cluster: KubeWithPodTemplate, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An object that was deleted in the meantime is in no list any more, and its Job must end."""
     jobs.of(KEY, ACCESS).start(REQUEST)
@@ -233,7 +241,7 @@ def test_a_new_operator_looks_at_the_objects_of_all_running_jobs(
 
 
 def test_an_object_is_woken_by_its_container_before_its_job_has_ended(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: KubeWithPodTemplate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runner, "WATCH_SECONDS", 0.01)
     woken: SimpleQueue[Any] = SimpleQueue()
@@ -264,7 +272,7 @@ def test_the_runner_follows_from_the_setting_and_the_place(
     if is_in_pod:
         monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     settings = load_settings({"CINDERBANK_JOB_RUNNER": setting, "CINDERBANK_LISTEN_PORT": "0"})
-    operator = Operator(settings, Cluster(), tmp_path, threading.Event())
+    operator = Operator(settings, KubeWithPodTemplate(), tmp_path, threading.Event())
     operator._probes._server.server_close()
     for jobs in operator._runners:
         jobs.close()
@@ -272,7 +280,7 @@ def test_the_runner_follows_from_the_setting_and_the_place(
 
 
 def test_a_free_slot_is_kept_for_the_object_that_was_notified(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: KubeWithPodTemplate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("cinderbank.kube.jobs.WATCH_SECONDS", 0.02)
     woken: SimpleQueue[Key] = SimpleQueue()

@@ -45,7 +45,7 @@ class Killed(BaseException):
 class Process:
     """One operator. Its clock has nothing in common with the others'."""
 
-    world: World
+    world: Election
     clock_offset: float
     next_at: float
     ends_at: float = float("inf")
@@ -79,7 +79,7 @@ class Process:
 
 
 @dataclass(eq=False)
-class World:
+class Election:
     chance: random.Random
     faults: float = 0.0
     """The probability that a request fails, and that a process is stopped for a while."""
@@ -151,7 +151,7 @@ class Requests:
 
 @pytest.mark.parametrize("seed", sampled(range(100), 15))
 def test_two_never_work_at_once(seed: int) -> None:
-    world = World(random.Random(seed), faults=0.1)
+    world = Election(random.Random(seed), faults=0.1)
     for _ in range(30):
         while len(world.processes) < 3:
             world.start()
@@ -160,7 +160,7 @@ def test_two_never_work_at_once(seed: int) -> None:
 
 
 def test_a_standby_takes_over() -> None:
-    world = World(random.Random(0))
+    world = Election(random.Random(0))
     first = world.start()
     world.pass_time(1)
     assert first.works, "the first one of a cluster need not wait"
@@ -180,7 +180,7 @@ def test_a_standby_takes_over() -> None:
 
 
 def test_a_deleted_lease_stays_with_its_leader() -> None:
-    world = World(random.Random(0))
+    world = Election(random.Random(0))
     first = world.start()
     world.pass_time(1)
     world.start()

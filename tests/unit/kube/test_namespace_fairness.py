@@ -22,7 +22,7 @@ from tests.fakes.volumes import VOLUME
 MANY = 40
 
 
-class Cluster(FakeKube):
+class CountingKube(FakeKube):
     """Tells of each status that is written, and counts what is read."""
 
     def __init__(self) -> None:
@@ -62,12 +62,12 @@ class Cluster(FakeKube):
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+def cluster() -> CountingKube:
+    return CountingKube()
 
 
 @pytest.fixture
-def operator(cluster: Cluster, tmp_path: Path) -> Iterator[Operator]:
+def operator(cluster: CountingKube, tmp_path: Path) -> Iterator[Operator]:
     settings = Settings(
         namespaces=("team",),
         listen_port=0,
@@ -82,7 +82,7 @@ def operator(cluster: Cluster, tmp_path: Path) -> Iterator[Operator]:
     operator._probes._server.server_close()
 
 
-def test_a_missing_secret_is_asked_for_once_for_all_and_wakes_them(cluster: Cluster, operator: Operator) -> None:
+def test_a_missing_secret_is_asked_for_once_for_all_and_wakes_them(cluster: CountingKube, operator: Operator) -> None:
     names = [f"b{number}" for number in range(MANY)]
     for name in names:
         cluster.backup(name)
@@ -105,7 +105,7 @@ def test_a_missing_secret_is_asked_for_once_for_all_and_wakes_them(cluster: Clus
     assert cluster.reasons(MANY) == dict.fromkeys(names, "InvalidConfiguration")
 
 
-def test_an_object_that_takes_hours_is_no_reason_to_restart(cluster: Cluster, operator: Operator) -> None:
+def test_an_object_that_takes_hours_is_no_reason_to_restart(cluster: CountingKube, operator: Operator) -> None:
     """A restart mends no slow store, and ends the work of all others."""
     cluster.backup("slow")
     operator._queue._clock = lambda: 0.0
@@ -115,7 +115,7 @@ def test_an_object_that_takes_hours_is_no_reason_to_restart(cluster: Cluster, op
     assert operator._health_problems() == []
 
 
-def test_a_start_spreads_what_rests_after_an_error(cluster: Cluster, operator: Operator) -> None:
+def test_a_start_spreads_what_rests_after_an_error(cluster: CountingKube, operator: Operator) -> None:
     later = operator._context.clock.now() + timedelta(minutes=5)
     for number in range(1000):
         cluster.backup(f"b{number}", nextTryTime=later.isoformat())

@@ -31,7 +31,7 @@ GREEN = {
 BANK = {"site": "a", "s3": {"endpoint": "http://127.0.0.1:1", "bucket": "bank", "credentialsSecretRef": {"name": "s3"}}}
 
 
-class Cluster(WatchedKube):
+class KubeWithNamespaces(WatchedKube):
     def add(self, namespace, name, kind=VOLUME_BACKUP, spec=BACKUP["spec"], **more):
         body = {"kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec, **more}
         with self.changed:
@@ -46,7 +46,7 @@ class Cluster(WatchedKube):
 
 @pytest.fixture
 def kube():
-    return Cluster()
+    return KubeWithNamespaces()
 
 
 @pytest.fixture

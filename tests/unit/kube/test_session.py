@@ -83,7 +83,7 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-class Cluster:
+class TlsCluster:
     def __init__(self, kind):
         self.kind, self.accepted, self.users = kind, "", []
 
@@ -120,7 +120,7 @@ def cluster(request, tmp_path, monkeypatch):
     tls.verify_mode = ssl.CERT_OPTIONAL
     server = LoopbackServer(Handler)
     server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-    server.cluster = Cluster(request.param)
+    server.cluster = TlsCluster(request.param)
     plugin = {"apiVersion": PLUGIN_VERSION, "command": "sh", "args": ["-c", "printf x >> runs; cat issued"]}
     location = {"server": f"https://127.0.0.1:{server.server_port}", "certificate-authority": "ca"}
     kubeconfig = {

@@ -9,7 +9,7 @@ from cinderbank.kube.standby_watch import StandbyWatch
 A, B, C = ({"metadata": {"resourceVersion": version}} for version in "789")
 
 
-class Server:
+class StandbyApiServer:
     def __init__(self):
         self.requests, self.paths, self.errors, self.events = [], set(), {}, []
 
@@ -28,7 +28,7 @@ class Server:
 
 
 def watching(namespace="team"):
-    server, told = Server(), []
+    server, told = StandbyApiServer(), []
     return server, StandbyWatch(server, namespace, lambda *event: told.append(event), lambda name: name == "lost"), told
 
 

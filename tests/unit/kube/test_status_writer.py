@@ -118,7 +118,7 @@ def report(percent: float | None = None, phase: Phase = Phase.TRANSFERRING) -> R
     return RunReport(phase, (), progress)
 
 
-class Bench:
+class PublishedObject:
     """One object whose ticks publish one after the other."""
 
     def __init__(self) -> None:
@@ -150,14 +150,14 @@ class Bench:
 
 
 def test_what_did_not_change_is_not_written() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     assert bench.publish(report())
     assert not bench.publish(report())
     assert bench.outcomes == ["written", "unchanged"]
 
 
 def test_a_new_phase_is_written_at_once() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     assert bench.publish(report(1))
     assert bench.publish(report(1, Phase.COMMITTING))
 
@@ -173,7 +173,7 @@ def test_a_new_phase_is_written_at_once() -> None:
     ],
 )
 def test_a_status_that_is_refused_is_told_elsewhere_and_tried_ever_less_often(status_code: int, text: str) -> None:
-    bench = Bench()
+    bench = PublishedObject()
     refusal = api_error(status_code, json.dumps({"message": text}).encode(), "PATCH", "/x")
     waits = []
     for _ in range(8):
@@ -193,7 +193,7 @@ def test_a_status_that_is_refused_is_told_elsewhere_and_tried_ever_less_often(st
 
 
 def test_an_outage_of_the_api_server_is_no_refusal() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     for status_code in (409, 429, 500, 503):
         bench.api.error = api_error(status_code, b"{}", "PATCH", "/x")
         with pytest.raises(type(bench.api.error)) as caught:
@@ -207,14 +207,14 @@ def test_an_outage_of_the_api_server_is_no_refusal() -> None:
     [(1, 50, False), (9.9, 50, False), (10, 1.2, False), (10, 2, True), (30, 1.2, True)],
 )
 def test_progress_alone_waits(seconds: float, percent: float, written: bool) -> None:
-    bench = Bench()
+    bench = PublishedObject()
     assert bench.publish(report(1))
     bench.clock.now += seconds
     assert bench.publish(report(percent)) is written
 
 
 def test_an_hour_of_progress_costs_few_writes() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     writes = 0
     for second in range(3600):
         bench.clock.now += 1
@@ -223,7 +223,7 @@ def test_an_hour_of_progress_costs_few_writes() -> None:
 
 
 def test_a_status_goes_to_the_subresource_of_this_very_object_and_version() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     bench.raw = target(version="17")
     records = bench.records()
     records.remember(Memory(), report())
@@ -237,7 +237,7 @@ def test_a_status_goes_to_the_subresource_of_this_very_object_and_version() -> N
 
 
 def test_the_finalizer_is_patched_with_tests() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     records = bench.records()
     records.add_finalizer()
     records.add_finalizer()
@@ -249,7 +249,7 @@ def test_the_finalizer_is_patched_with_tests() -> None:
 
 
 def test_other_finalizers_are_left_alone() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     bench.records(target(finalizers=["other/x"])).add_finalizer()
     assert bench.api.patched[0][1][-1] == {
         "op": "add",
@@ -264,14 +264,14 @@ def test_other_finalizers_are_left_alone() -> None:
 
 
 def test_removing_a_finalizer_of_what_is_gone_is_fine() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     bench.api.error = SourceGone("gone")
     bench.records(target(finalizers=["cinderbank.io/protect"])).remove_finalizer()
     bench.records().remove_finalizer()
     assert len(bench.api.patched) == 1
 
 
-def said(bench: Bench, *notes: str) -> int:
+def said(bench: PublishedObject, *notes: str) -> int:
     """How many Events were written of these."""
     events = KubeEvents(bench.api, "pod", clock=bench.clock)  # type: ignore[arg-type]
     events.start()
@@ -283,18 +283,18 @@ def said(bench: Bench, *notes: str) -> int:
 
 
 def test_equal_events_are_written_once() -> None:
-    assert said(Bench(), *["again"] * 200, "other") == 2
+    assert said(PublishedObject(), *["again"] * 200, "other") == 2
 
 
 def test_events_are_bounded_and_never_raise() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     assert said(bench, *map(str, range(500))) == 151, "the rest of 300 is for other namespaces"
     bench.api.error = Unavailable("down")
     assert said(bench, *map(str, range(5000))) == 0
 
 
 def test_a_namespace_that_says_much_leaves_room_for_the_others() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     events = KubeEvents(bench.api, "pod", clock=bench.clock)  # type: ignore[arg-type]
     events.start()
     other = target()
@@ -307,7 +307,7 @@ def test_a_namespace_that_says_much_leaves_room_for_the_others() -> None:
 
 
 def test_an_events_note_fits_and_holds_no_secret() -> None:
-    bench = Bench()
+    bench = PublishedObject()
     events = KubeEvents(
         bench.api,  # type: ignore[arg-type]
         "pod",

@@ -55,7 +55,7 @@ class Request:
         return json.loads(self.body)
 
 
-class Cloud:
+class ScriptedCloud:
     """Scripts are consumed in order, the last one stays. What has none is a 404 of the service."""
 
     roles = ("member",)
@@ -199,7 +199,7 @@ class Cloud:
 
 
 class _Handler(BaseHTTPRequestHandler):
-    cloud: Cloud
+    cloud: ScriptedCloud
     protocol_version = "HTTP/1.1"
     wbufsize = -1  # head and body in one segment, or delayed ACKs cost 40 ms a call
 

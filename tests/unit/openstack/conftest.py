@@ -10,7 +10,7 @@ from openstack.connection import Connection
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import connect, parse_cloud
-from tests.unit.openstack.cloud import Cloud
+from tests.unit.openstack.cloud import ScriptedCloud
 
 Connect = Callable[..., Connection]
 
@@ -23,13 +23,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture
-def cloud() -> Iterator[Cloud]:
-    with Cloud() as cloud:
+def cloud() -> Iterator[ScriptedCloud]:
+    with ScriptedCloud() as cloud:
         yield cloud
 
 
 @pytest.fixture
-def connect_to(cloud: Cloud) -> Iterator[Connect]:
+def connect_to(cloud: ScriptedCloud) -> Iterator[Connect]:
     """connect(), with changes to the good clouds.yaml; closes what it has opened."""
     opened: list[Connection] = []
 

@@ -3,12 +3,12 @@
 import pytest
 
 from cinderbank.client.diagnostics.doctor import examine_project
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
+from tests.unit.openstack.cloud import PROJECT, Answer, ScriptedCloud
 
 BIG = {"id": "aaaaaaaa-1111-4222-8333-444444444444", "name": "big", "status": "in-use", "size": 500}
 
 
-class DescribedCloud(Cloud):
+class DescribedCloud(ScriptedCloud):
     cinder_version, nova_version, roles, volumes = "3.70", "2.93", ("member", "reader"), ()
     glance_answer = Answer(body={"images": []})
 

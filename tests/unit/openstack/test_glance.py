@@ -8,7 +8,7 @@ import pytest
 from cinderbank import errors as ours
 from cinderbank.facts import ImageId
 from cinderbank.openstack.glance import OpenStackGlance
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud, Reset
+from tests.unit.openstack.cloud import PROJECT, Answer, Reset, ScriptedCloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 OTHER = "bbbbbbbb-1111-4222-8333-444444444444"
@@ -27,7 +27,7 @@ IMAGE: dict[str, Any] = {
 QUEUED = IMAGE | {"status": "queued", "disk_format": None, "size": None, "os_hash_algo": None}
 
 
-def test_facts(cloud: Cloud, glance: OpenStackGlance) -> None:
+def test_facts(cloud: ScriptedCloud, glance: OpenStackGlance) -> None:
     cloud.glance("GET", "/images", Answer(body={"images": [IMAGE]}))
     (facts,) = glance.images_named("tag")
     assert (facts.size_bytes, facts.hash_algo) == (3 << 40, "sha512")
@@ -70,7 +70,7 @@ def test_only_the_size_cap_refuses_an_upload_for_good(cloud, glance, text, kind,
     assert refused.value.reason == reason
 
 
-def test_names_are_exact_and_the_owners(cloud: Cloud, glance: OpenStackGlance) -> None:
+def test_names_are_exact_and_the_owners(cloud: ScriptedCloud, glance: OpenStackGlance) -> None:
     older = IMAGE | {"id": OTHER, "created_at": "2025-01-01T00:00:00Z"}
     cloud.glance(
         "GET",
@@ -85,7 +85,7 @@ def test_names_are_exact_and_the_owners(cloud: Cloud, glance: OpenStackGlance) -
     assert second.query["marker"] == ID
 
 
-def test_a_new_image_has_no_properties(cloud: Cloud, glance: OpenStackGlance) -> None:
+def test_a_new_image_has_no_properties(cloud: ScriptedCloud, glance: OpenStackGlance) -> None:
     cloud.glance("POST", "/images", Answer(201, QUEUED))
     made = glance.create_image(name="tag", disk_format="raw")
     assert (made.status, made.disk_format, made.size_bytes) == ("queued", "", None)
@@ -94,7 +94,7 @@ def test_a_new_image_has_no_properties(cloud: Cloud, glance: OpenStackGlance) ->
 
 
 @pytest.mark.parametrize("fault", [Reset(), Answer(200, QUEUED), Answer(201, b"?"), Answer(502, b"")])
-def test_an_answer_that_is_lost(cloud: Cloud, glance: OpenStackGlance, fault: Answer | Reset) -> None:
+def test_an_answer_that_is_lost(cloud: ScriptedCloud, glance: OpenStackGlance, fault: Answer | Reset) -> None:
     cloud.glance("POST", "/images", fault)
     with pytest.raises(ours.OutcomeUnknown):
         glance.create_image(name="tag", disk_format="raw")
@@ -102,13 +102,15 @@ def test_an_answer_that_is_lost(cloud: Cloud, glance: OpenStackGlance, fault: An
 
 
 @pytest.mark.parametrize(("status", "kind"), [(409, ours.Conflict), (403, ours.Forbidden), (413, ours.OverQuota)])
-def test_a_delete_that_is_refused(cloud: Cloud, glance: OpenStackGlance, status: int, kind: type[Exception]) -> None:
+def test_a_delete_that_is_refused(
+    cloud: ScriptedCloud, glance: OpenStackGlance, status: int, kind: type[Exception]
+) -> None:
     cloud.glance("DELETE", f"/images/{ID}", Answer(status, {"message": "no"}))
     with pytest.raises(kind):
         glance.delete_image(ImageId(ID))
 
 
 @pytest.mark.parametrize("status", [204, 404])
-def test_a_delete_is_done_or_was_done(cloud: Cloud, glance: OpenStackGlance, status: int) -> None:
+def test_a_delete_is_done_or_was_done(cloud: ScriptedCloud, glance: OpenStackGlance, status: int) -> None:
     cloud.glance("DELETE", f"/images/{ID}", Answer(status))
     glance.delete_image(ImageId(ID))

@@ -10,7 +10,7 @@ from openstack.connection import Connection
 from cinderbank import errors as ours
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, KeyManagerSecret
-from tests.unit.openstack.cloud import Answer, Cloud, Reset
+from tests.unit.openstack.cloud import Answer, Reset, ScriptedCloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 OTHER = "bbbbbbbb-1111-4222-8333-444444444444"
@@ -21,7 +21,7 @@ SECRET = KeyManagerSecret(PAYLOAD, "symmetric", "aes", 256)
 
 
 @pytest.fixture
-def keys(cloud: Cloud, connect_to: Callable[..., Connection]) -> OpenStackKeyManager:
+def keys(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> OpenStackKeyManager:
     cloud.regions["key-manager"] = ["One"]
     return OpenStackKeyManager(connect_to())
 
@@ -34,7 +34,7 @@ def listed(secret_id: str, mode: str | None) -> dict[str, Any]:
     return {"secret_ref": f"http://elsewhere/v1/secrets/{secret_id}", "mode": mode, "name": None}
 
 
-def test_a_secret_is_read_with_its_payload(cloud: Cloud, keys: OpenStackKeyManager) -> None:
+def test_a_secret_is_read_with_its_payload(cloud: ScriptedCloud, keys: OpenStackKeyManager) -> None:
     cloud.key_manager("GET", f"/secrets/{ID}", Answer(body=ABOUT))
     cloud.key_manager("GET", f"/secrets/{ID}/payload", octets(PAYLOAD))
     assert keys.read_secret(ID) == SECRET
@@ -44,7 +44,7 @@ def test_a_secret_is_read_with_its_payload(cloud: Cloud, keys: OpenStackKeyManag
 
 
 @pytest.mark.parametrize("size", [0, MAX_PAYLOAD_BYTES + 1, 1 << 20])
-def test_a_payload_of_a_wrong_size(cloud: Cloud, keys: OpenStackKeyManager, size: int) -> None:
+def test_a_payload_of_a_wrong_size(cloud: ScriptedCloud, keys: OpenStackKeyManager, size: int) -> None:
     cloud.key_manager("GET", f"/secrets/{ID}", Answer(body=ABOUT))
     cloud.key_manager("GET", f"/secrets/{ID}/payload", octets(b"k" * size))
     with pytest.raises(ours.Unavailable) as refused:
@@ -53,7 +53,9 @@ def test_a_payload_of_a_wrong_size(cloud: Cloud, keys: OpenStackKeyManager, size
 
 
 @pytest.mark.parametrize("status", [200, 403])
-def test_a_payload_without_end_is_not_read_to_its_end(cloud: Cloud, keys: OpenStackKeyManager, status: int) -> None:
+def test_a_payload_without_end_is_not_read_to_its_end(
+    cloud: ScriptedCloud, keys: OpenStackKeyManager, status: int
+) -> None:
     """The rest of it never comes: who reads for it meets a broken connection."""
     cloud.key_manager("GET", f"/secrets/{ID}", Answer(body=ABOUT))
     endless = Answer(status, b"k" * (MAX_PAYLOAD_BYTES + 1), promised_bytes=10 << 20)
@@ -73,7 +75,7 @@ def test_a_payload_without_end_is_not_read_to_its_end(cloud: Cloud, keys: OpenSt
 )
 @pytest.mark.parametrize("path", ["", "/payload"])
 def test_refusals_have_reasons_of_their_own(
-    cloud: Cloud, keys: OpenStackKeyManager, status: int, kind: Any, reason: str, path: str
+    cloud: ScriptedCloud, keys: OpenStackKeyManager, status: int, kind: Any, reason: str, path: str
 ) -> None:
     cloud.key_manager("GET", f"/secrets/{ID}", Answer(body=ABOUT))
     cloud.key_manager("GET", f"/secrets/{ID}/payload", octets(PAYLOAD))
@@ -86,7 +88,7 @@ def test_refusals_have_reasons_of_their_own(
 
 
 @pytest.mark.parametrize("kind", ["certificate", "private", "", "x" * 500])
-def test_what_is_no_key_of_a_volume(cloud: Cloud, keys: OpenStackKeyManager, kind: str) -> None:
+def test_what_is_no_key_of_a_volume(cloud: ScriptedCloud, keys: OpenStackKeyManager, kind: str) -> None:
     cloud.key_manager("GET", f"/secrets/{ID}", Answer(body=ABOUT | {"secret_type": kind}))
     with pytest.raises(ours.Unsupported) as refused:
         keys.read_secret(ID)
@@ -95,14 +97,16 @@ def test_what_is_no_key_of_a_volume(cloud: Cloud, keys: OpenStackKeyManager, kin
 
 
 @pytest.mark.parametrize("secret_id", ["", "../orders", f"{ID}/payload", "1"])
-def test_an_id_that_is_none_never_becomes_a_path(cloud: Cloud, keys: OpenStackKeyManager, secret_id: str) -> None:
+def test_an_id_that_is_none_never_becomes_a_path(
+    cloud: ScriptedCloud, keys: OpenStackKeyManager, secret_id: str
+) -> None:
     with pytest.raises(ours.SourceGone):
         keys.read_secret(secret_id)
     keys.delete_secret(secret_id)
     assert not [it for it in cloud.requests if it.path.startswith("/key-manager")]
 
 
-def test_only_what_is_marked_is_listed(cloud: Cloud, keys: OpenStackKeyManager) -> None:
+def test_only_what_is_marked_is_listed(cloud: ScriptedCloud, keys: OpenStackKeyManager) -> None:
     # A Barbican that ignores the filter; and a copy that Cinder has made has no mode.
     rows = [listed(OTHER, None), listed(ID, "cinderbank-restore-1"), listed(OTHER, "cinderbank-2")]
     cloud.key_manager("GET", "/secrets", Answer(body={"secrets": rows, "total": 3}))
@@ -111,12 +115,12 @@ def test_only_what_is_marked_is_listed(cloud: Cloud, keys: OpenStackKeyManager) 
     assert asked.query["mode"] == "cinderbank-restore-1"
 
 
-def test_none_is_listed(cloud: Cloud, keys: OpenStackKeyManager) -> None:
+def test_none_is_listed(cloud: ScriptedCloud, keys: OpenStackKeyManager) -> None:
     cloud.key_manager("GET", "/secrets", Answer(body={"total": 0}))
     assert keys.marked_secrets("m") == []
 
 
-def test_a_secret_is_made_with_its_mark_and_without_a_name(cloud: Cloud, keys: OpenStackKeyManager) -> None:
+def test_a_secret_is_made_with_its_mark_and_without_a_name(cloud: ScriptedCloud, keys: OpenStackKeyManager) -> None:
     made = Answer(201, {"secret_ref": f"http://elsewhere/v1/secrets/{ID}"})
     cloud.key_manager("POST", "/secrets", made)
     assert keys.create_secret("cinderbank-restore-1", SECRET) == ID
@@ -143,7 +147,7 @@ def test_a_secret_is_made_with_its_mark_and_without_a_name(cloud: Cloud, keys: O
     ],
 )
 def test_a_refusal_that_quotes_the_key_is_not_repeated(
-    cloud: Cloud, keys: OpenStackKeyManager, fault: Answer | Reset, kind: Any
+    cloud: ScriptedCloud, keys: OpenStackKeyManager, fault: Answer | Reset, kind: Any
 ) -> None:
     cloud.key_manager("POST", "/secrets", fault)
     with pytest.raises(kind) as refused:
@@ -153,20 +157,20 @@ def test_a_refusal_that_quotes_the_key_is_not_repeated(
 
 
 @pytest.mark.parametrize("status", [204, 404])
-def test_a_delete_is_idempotent(cloud: Cloud, keys: OpenStackKeyManager, status: int) -> None:
+def test_a_delete_is_idempotent(cloud: ScriptedCloud, keys: OpenStackKeyManager, status: int) -> None:
     cloud.key_manager("DELETE", f"/secrets/{ID}", Answer(status, None if status == 204 else {}))
     keys.delete_secret(ID)
     assert len(cloud.asked("DELETE", ID)) == 1
 
 
-def test_a_cloud_without_one(cloud: Cloud, connect_to: Callable[..., Connection]) -> None:
+def test_a_cloud_without_one(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> None:
     keys = OpenStackKeyManager(connect_to())
     with pytest.raises(ours.InvalidSpec) as refused:
         keys.read_secret(ID)
     assert refused.value.reason == "KeyManagerNotFound"
 
 
-def test_an_endpoint_that_clouds_yaml_names(cloud: Cloud, connect_to: Callable[..., Connection]) -> None:
+def test_an_endpoint_that_clouds_yaml_names(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> None:
     url = f"{cloud.url}/key-manager/v1/"
     keys = OpenStackKeyManager(connect_to(key_manager_endpoint_override=url))
     cloud.key_manager("GET", "/secrets", Answer(body={"secrets": [], "total": 0}))

@@ -16,15 +16,15 @@ from cinderbank.errors import AuthRefused
 from cinderbank.kube.client import KubeSecret
 from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.openstack.session import LoginLimiter
-from tests.unit.openstack.cloud import Answer, Cloud
+from tests.unit.openstack.cloud import Answer, ScriptedCloud
 
 REFUSED = Answer(401, {"error": {"code": 401, "message": "The request you have made requires authentication."}})
 
 
-class House:
+class LoginNamespaces:
     """Namespaces whose Secrets may be changed, and a clock of the test's own."""
 
-    def __init__(self, cloud: Cloud, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def __init__(self, cloud: ScriptedCloud, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.cloud = cloud
         self.seconds = 0.0
         self.versions: dict[str, str] = {}
@@ -58,14 +58,14 @@ class House:
 
 
 @pytest.fixture
-def house(cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
+def house(cloud: ScriptedCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LoginNamespaces]:
     cloud.login = REFUSED
-    house = House(cloud, tmp_path, monkeypatch)
+    house = LoginNamespaces(cloud, tmp_path, monkeypatch)
     yield house
     house.clouds.close()
 
 
-def test_one_for_each_version_of_a_secret_whoever_uses_it(house: House) -> None:
+def test_one_for_each_version_of_a_secret_whoever_uses_it(house: LoginNamespaces) -> None:
     with ThreadPoolExecutor(8) as threads:
         assert len(list(threads.map(lambda number: house.refused(f"team-{number % 5}"), range(50)))) == 50
     assert house.log_ins == 1
@@ -79,14 +79,14 @@ def test_one_for_each_version_of_a_secret_whoever_uses_it(house: House) -> None:
     assert house.log_ins == 3
 
 
-def test_then_a_few_a_day(house: House) -> None:
+def test_then_a_few_a_day(house: LoginNamespaces) -> None:
     for _ in range(24 * 60):
         house.refused()
         house.seconds += 60
     assert 20 < house.log_ins < 30
 
 
-def test_it_is_told_and_ends_with_the_right_password(house: House) -> None:
+def test_it_is_told_and_ends_with_the_right_password(house: LoginNamespaces) -> None:
     house.refused()
     error = house.refused()
     assert re.match(r"Secret team/openstack: .*log in.*cloud here", error.message)
@@ -101,7 +101,7 @@ def test_it_is_told_and_ends_with_the_right_password(house: House) -> None:
     assert house.clouds.projects() == {opened.project: (opened.cinder, opened.glance)}
 
 
-def test_also_when_it_was_changed_while_a_connection_is_open(house: House) -> None:
+def test_also_when_it_was_changed_while_a_connection_is_open(house: LoginNamespaces) -> None:
     house.cloud.login = None
     opened = house.open()
     house.cloud.login = REFUSED
@@ -116,7 +116,7 @@ def test_also_when_it_was_changed_while_a_connection_is_open(house: House) -> No
     assert house.log_ins == before + 1
 
 
-def test_a_job_that_was_refused_has_the_operator_ask_once(house: House) -> None:
+def test_a_job_that_was_refused_has_the_operator_ask_once(house: LoginNamespaces) -> None:
     house.cloud.login = None
     opened = house.open()
     house.cloud.login = REFUSED

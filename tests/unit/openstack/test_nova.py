@@ -13,7 +13,7 @@ from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.nova import ATTACHED_VOLUMES_KEY, OpenStackNova
 from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
+from tests.unit.openstack.cloud import PROJECT, Answer, ScriptedCloud
 from tests.unit.openstack.test_cinder import VOLUME as IN_CINDER
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
@@ -31,12 +31,12 @@ SERVER = {
 
 
 @pytest.fixture
-def nova(cloud: Cloud, connect_to: Callable[..., Connection]) -> OpenStackNova:
+def nova(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> OpenStackNova:
     cloud.regions["compute"] = ["One"]
     return OpenStackNova(connect_to())
 
 
-def test_a_server_is_found_with_its_volumes(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_a_server_is_found_with_its_volumes(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": SERVER}))
     assert nova.find_server(ID) == ServerFacts(
         id=ID,
@@ -51,19 +51,19 @@ def test_a_server_is_found_with_its_volumes(cloud: Cloud, nova: OpenStackNova) -
     assert nova.find_server(f"../servers/{ID}") is None
 
 
-def test_only_nova_itself_can_say_that_a_server_is_gone(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_only_nova_itself_can_say_that_a_server_is_gone(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     cloud.nova("GET", f"/servers/{ID}", Answer(404, from_service=False))
     with pytest.raises(Unavailable):
         nova.find_server(ID)
 
 
-def test_all_pages_of_servers_are_read(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_all_pages_of_servers_are_read(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     first = Answer(body={"servers": [SERVER], "servers_links": [{"rel": "next"}]})
     cloud.nova("GET", "/servers/detail", first, Answer(body={"servers": [SERVER | {"id": OTHER, "name": "app"}]}))
     assert [each.name for each in nova.servers()] == ["app", "db"]
 
 
-def test_a_cloud_without_nova(cloud: Cloud, connect_to: Callable[..., Connection]) -> None:
+def test_a_cloud_without_nova(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> None:
     with pytest.raises(InvalidSpec) as refused:
         OpenStackNova(connect_to()).find_server(ID)
     assert refused.value.reason == "ComputeNotFound"
@@ -85,13 +85,13 @@ DETAILS = SERVER | {
 }
 
 
-def answer_with(cloud: Cloud, server: object, *devices: str | None) -> None:
+def answer_with(cloud: ScriptedCloud, server: object, *devices: str | None) -> None:
     cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": server}))
     attached = [{"volumeId": VOLUME, "device": each} for each in devices]
     cloud.nova("GET", f"/servers/{ID}/os-volume_attachments", Answer(body={"volumeAttachments": attached}))
 
 
-def test_a_server_is_described_without_its_secrets(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_a_server_is_described_without_its_secrets(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     answer_with(cloud, DETAILS, None, "/dev/vdaa", "/dev/sdb", "/dev/vda")
     ports = [{"mac_addr": MAC, "port_id": OTHER}]
     cloud.nova("GET", f"/servers/{ID}/os-interface", Answer(body={"interfaceAttachments": ports}))
@@ -106,7 +106,7 @@ def test_a_server_is_described_without_its_secrets(cloud: Cloud, nova: OpenStack
     assert "hunter2" not in found.to_text()
 
 
-def test_a_server_from_an_image_has_no_boot_volume(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_a_server_from_an_image_has_no_boot_volume(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     answer_with(cloud, DETAILS | {"image": {"id": OTHER}}, "/dev/vdb")
     cloud.glance("GET", f"/images/{OTHER}", Answer(body={"name": "debian"}), Answer(404))
     found = nova.describe(KNOWN, "one")
@@ -114,14 +114,14 @@ def test_a_server_from_an_image_has_no_boot_volume(cloud: Cloud, nova: OpenStack
     assert nova.describe(KNOWN, "one").image == OTHER
 
 
-def test_a_server_that_cannot_be_described_still_has_its_volumes(cloud: Cloud, nova: OpenStackNova) -> None:
+def test_a_server_that_cannot_be_described_still_has_its_volumes(cloud: ScriptedCloud, nova: OpenStackNova) -> None:
     cloud.nova("GET", f"/servers/{ID}", Answer(500))
     found = nova.describe(KNOWN, "one")
     assert (found.flavor, [each.volume_id for each in found.volumes]) == (None, [VOLUME])
 
 
 @pytest.mark.parametrize("tag", [BACKUP_TAG, UNFINISHED])
-def test_the_backup_of_a_node_leaves_out_our_temporary_volume(cloud: Cloud, tag: str) -> None:
+def test_the_backup_of_a_node_leaves_out_our_temporary_volume(cloud: ScriptedCloud, tag: str) -> None:
     cloud.regions["compute"] = ["One"]
     cloud.nova("GET", "/servers/detail", Answer(body={"servers": [SERVER]}))
     cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": DETAILS}))

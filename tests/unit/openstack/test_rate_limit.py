@@ -21,9 +21,9 @@ from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 from cinderbank.runs.steps import ReconcileContext
 from tests.crash.simulation import BackupSimulation
 from tests.crash.test_backup import assert_backed_up
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud, Request, Reset, Silence
+from tests.unit.openstack.cloud import PROJECT, Answer, Request, Reset, ScriptedCloud, Silence
 from tests.unit.openstack.test_cinder import SNAPSHOT, VOLUME
-from tests.unit.openstack.test_login_limits import House
+from tests.unit.openstack.test_login_limits import LoginNamespaces
 
 TYPES = Answer(body={"volume_types": []})
 LIMITED = Answer(429, {"message": "too many requests"}, {"Retry-After": "30"})
@@ -31,8 +31,8 @@ PUBLIC_CLOUD_PER_SECOND = 20
 
 
 @pytest.fixture
-def house(cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
-    house = House(cloud, tmp_path, monkeypatch)
+def house(cloud: ScriptedCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LoginNamespaces]:
+    house = LoginNamespaces(cloud, tmp_path, monkeypatch)
     yield house
     house.clouds.close()
 
@@ -40,7 +40,7 @@ def house(cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
 class Metered:
     """A fake service whose requests pass the budget, and take 50 ms each."""
 
-    def __init__(self, service: Any, world: Backups) -> None:
+    def __init__(self, service: Any, world: SimultaneousBackups) -> None:
         self._service, self._world = service, world
 
     def __getattr__(self, name: str) -> Any:
@@ -52,7 +52,7 @@ class Metered:
         return call
 
 
-class Backups:
+class SimultaneousBackups:
     """Backups of one project that begin together, worked on by eight threads, as discrete events."""
 
     def __init__(self, number: int) -> None:
@@ -88,7 +88,7 @@ class Backups:
 
 
 class MeteredBackup(BackupSimulation):
-    def __init__(self, backups: Backups) -> None:
+    def __init__(self, backups: SimultaneousBackups) -> None:
         super().__init__()
         self._backups = backups
 
@@ -100,14 +100,14 @@ class MeteredBackup(BackupSimulation):
 
 @pytest.mark.parametrize("number", [3, 50])
 def test_backups_that_begin_together_stay_within_the_limit_of_a_public_cloud(number: int) -> None:
-    backups = Backups(number)
+    backups = SimultaneousBackups(number)
     backups.run()
     assert max(backups.per_second.values()) <= PUBLIC_CLOUD_PER_SECOND
     for simulation in backups.simulations:
         assert_backed_up(simulation)
 
 
-def test_one_budget_for_all_secrets(house: House, cloud: Cloud) -> None:
+def test_one_budget_for_all_secrets(house: LoginNamespaces, cloud: ScriptedCloud) -> None:
     cloud.cinder("GET", "/types", TYPES)
     opened = [house.open(f"team-{number}") for number in range(5)]
     began_at, before = house.seconds, len(house.cloud.requests)
@@ -118,7 +118,7 @@ def test_one_budget_for_all_secrets(house: House, cloud: Cloud) -> None:
     assert 9 <= house.seconds - began_at <= 11
 
 
-def test_who_is_refused_waits_and_others_go_on(house: House, cloud: Cloud) -> None:
+def test_who_is_refused_waits_and_others_go_on(house: LoginNamespaces, cloud: ScriptedCloud) -> None:
     loud, quiet = house.open("loud"), house.open("quiet")
     cloud.cinder("GET", "/types", LIMITED, TYPES)
     with pytest.raises(Unavailable, match="429"):
@@ -136,7 +136,7 @@ def test_who_is_refused_waits_and_others_go_on(house: House, cloud: Cloud) -> No
     assert house.outcomes["held_back"] == 20
 
 
-def test_a_refusal_of_one_team_slows_down_only_that_team(house: House, cloud: Cloud) -> None:
+def test_a_refusal_of_one_team_slows_down_only_that_team(house: LoginNamespaces, cloud: ScriptedCloud) -> None:
     """Of two teams, all: then it is our address that the cloud limits."""
     cloud.cinder("GET", "/types", TYPES)
     cloud.cinder("GET", "/limits", Answer(429, {"message": "too many requests"}))
@@ -159,7 +159,7 @@ def test_a_refusal_of_one_team_slows_down_only_that_team(house: House, cloud: Cl
 ITEMS = {"volumes": VOLUME, "snapshots": SNAPSHOT, "images": {"status": "active", "owner": PROJECT}}
 
 
-class Busy(Cloud):
+class Busy(ScriptedCloud):
     """Has a volume, a snapshot and an image of each tag, and answers the first list when `go` is set."""
 
     def __init__(self, tags: list[str]) -> None:
@@ -191,7 +191,7 @@ def test_all_who_wait_share_one_list_and_absence_is_asked_for_alone(
     tags = [f"tag-{number}" for number in range(8)]
     cloud = Busy(tags[:7])
     with cloud, ThreadPoolExecutor(8) as threads:
-        house = House(cloud, tmp_path, monkeypatch)
+        house = LoginNamespaces(cloud, tmp_path, monkeypatch)
         teams = [house.open(f"team-{number % 2}") for number in range(8)]
 
         def names(number: int) -> list[str]:
@@ -217,11 +217,11 @@ def test_all_who_wait_share_one_list_and_absence_is_asked_for_alone(
     assert house.outcomes["shared"] == 6
 
 
-def test_another_keystone_with_the_same_project_shares_nothing(house: House) -> None:
+def test_another_keystone_with_the_same_project_shares_nothing(house: LoginNamespaces) -> None:
     """Its owner could otherwise read the lists of that project, or forge them."""
     ours = house.open("team").origin
     assert house.open("another").origin == ours
-    with Cloud() as forged:
+    with ScriptedCloud() as forged:
         house.cloud = forged
         assert house.open("thief").origin != ours
 

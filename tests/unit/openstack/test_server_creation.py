@@ -9,14 +9,14 @@ from openstack.connection import Connection
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.openstack.server_creation import NewServer, ServerCreator
-from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
+from tests.unit.openstack.cloud import PROJECT, Answer, ScriptedCloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 SERVER = NewServer("db", "small", "", ["inner"], ["default"], "ops")
 
 
 @pytest.fixture
-def creator(cloud: Cloud, connect_to: Callable[..., Connection]) -> ServerCreator:
+def creator(cloud: ScriptedCloud, connect_to: Callable[..., Connection]) -> ServerCreator:
     cloud.regions |= {"compute": ["One"], "network": ["One"]}
     networks = [{"id": "n1", "name": "inner"}, {"id": "n2", "name": "twice"}, {"id": "n3", "name": "twice"}]
     cloud.neutron("GET", "/networks", Answer(body={"networks": networks}))
@@ -30,7 +30,7 @@ def creator(cloud: Cloud, connect_to: Callable[..., Connection]) -> ServerCreato
     return ServerCreator(connect_to())
 
 
-def test_names_become_the_ids_of_this_cloud(cloud: Cloud, creator: ServerCreator) -> None:
+def test_names_become_the_ids_of_this_cloud(cloud: ScriptedCloud, creator: ServerCreator) -> None:
     assert creator.create(SERVER, ["root", "data"]) == ID
     asked = cloud.asked("POST", "/servers")[0].json["server"]
     assert [(it["uuid"], it["boot_index"]) for it in asked.pop("block_device_mapping_v2")] == [
@@ -55,7 +55,7 @@ def test_a_missing_or_ambiguous_part_names_its_option(creator: ServerCreator, ch
         creator.resolve(replace(SERVER, **change))
 
 
-def test_the_security_group_of_the_own_project_comes_first(cloud: Cloud, creator: ServerCreator) -> None:
+def test_the_security_group_of_the_own_project_comes_first(cloud: ScriptedCloud, creator: ServerCreator) -> None:
     found = creator.resolve(replace(SERVER, security_groups=["default", "shared"]))
     assert found["security_groups"] == [{"name": "g"}, {"name": "s"}]
     assert cloud.asked("GET", "/security-groups")[0].query == {"name": "default", "project_id": PROJECT}

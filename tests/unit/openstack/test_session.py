@@ -23,13 +23,13 @@ from cinderbank.openstack.session import (
     _ResponseBudget,
     estimate_parsed_bytes,
 )
-from tests.unit.openstack.cloud import PASSWORD, Answer, Cloud, Silence
+from tests.unit.openstack.cloud import PASSWORD, Answer, ScriptedCloud, Silence
 from tests.unit.openstack.conftest import Connect
 
 IMAGE = ImageId("aaaaaaaa-1111-4222-8333-444444444444")
 
 
-def test_it_says_who_calls_and_keeps_no_cookie(cloud: Cloud, connect_to: Connect) -> None:
+def test_it_says_who_calls_and_keeps_no_cookie(cloud: ScriptedCloud, connect_to: Connect) -> None:
     connection = connect_to()
     cloud.cinder("GET", "/types", Answer(body={"volume_types": []}, headers={"Set-Cookie": "a=b; Path=/"}))
     for _ in range(2):
@@ -40,7 +40,7 @@ def test_it_says_who_calls_and_keeps_no_cookie(cloud: Cloud, connect_to: Connect
 
 
 def test_nothing_of_the_environment_is_read(
-    cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    cloud: ScriptedCloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     secure = tmp_path / "secure.yaml"
     secure.write_text("clouds: {here: {auth: {password: another}}}")
@@ -57,13 +57,13 @@ def test_a_vendor_hook_is_not_run(connect_to: Connect) -> None:
     connect_to(vendor_hook="antigravity:nothing", profile="http://127.0.0.1:1/", cache={"class": "x"})
 
 
-def test_a_call_of_the_sdk_itself_is_not_sent_again_either(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_call_of_the_sdk_itself_is_not_sent_again_either(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.glance("PUT", "/images/x/file", Answer(503, {}))
     assert connect_to().image.put("/images/x/file", data=b"1").status_code == 503
     assert len(cloud.asked("PUT", "/file")) == 1
 
 
-def test_wrong_credentials(cloud: Cloud, connect_to: Connect) -> None:
+def test_wrong_credentials(cloud: ScriptedCloud, connect_to: Connect) -> None:
     text = f"The request you have made requires authentication. password={PASSWORD}"
     cloud.login = Answer(401, {"error": {"code": 401, "message": text}})
     with pytest.raises(AuthRefused) as refused:
@@ -74,7 +74,7 @@ def test_wrong_credentials(cloud: Cloud, connect_to: Connect) -> None:
     assert PASSWORD not in refused.value.message
 
 
-def test_a_keystone_that_is_silent(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_keystone_that_is_silent(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.login = Silence()
     with pytest.raises(Unavailable, match="timed out"):
         connect_to(read_seconds=0.2)
@@ -89,7 +89,7 @@ def test_a_keystone_that_is_not_there(connect_to: Connect) -> None:
 
 
 def test_an_answer_of_keystone_without_end_is_not_read_to_its_end(
-    cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
+    cloud: ScriptedCloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("cinderbank.openstack.session.MAX_RESPONSE_BYTES", 100_000)
     cloud.login = Answer(201, b"x" * 200_000)
@@ -98,7 +98,7 @@ def test_an_answer_of_keystone_without_end_is_not_read_to_its_end(
 
 
 def test_an_answer_that_comes_byte_by_byte_has_a_time_limit(
-    cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
+    cloud: ScriptedCloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("cinderbank.openstack.session.BODY_SECONDS", -1.0)
     cloud.login = Answer(201, b"{", promised_bytes=1000)
@@ -106,31 +106,31 @@ def test_an_answer_that_comes_byte_by_byte_has_a_time_limit(
         connect_to()
 
 
-def test_a_domain_that_is_missing_is_the_users_to_mend(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_domain_that_is_missing_is_the_users_to_mend(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.login = Answer(400, {"error": {"code": 400, "message": "Expecting to find domain in user."}})
     with pytest.raises(InvalidSpec, match="Expecting to find domain"):
         connect_to()
 
 
-def test_a_region_that_is_not_there(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_region_that_is_not_there(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.regions = {"volumev3": ["One", "Two"], "image": ["One"]}
     with pytest.raises(InvalidSpec, match=r"public image .* Two.*: One"):
         connect_to(region_name="Two")
 
 
-def test_a_region_that_nobody_chose(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_region_that_nobody_chose(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.regions = {"volumev3": ["One", "Two"], "image": ["One"]}
     with pytest.raises(InvalidSpec, match=r"region_name.*missing.*One, Two"):
         connect_to(region_name=None)
 
 
-def test_a_cloud_without_volumes(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_cloud_without_volumes(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.regions = {"image": ["One"]}
     with pytest.raises(InvalidSpec, match=r"no public block-storage service.*: none"):
         connect_to()
 
 
-def test_a_token_for_no_project(cloud: Cloud, connect_to: Connect) -> None:
+def test_a_token_for_no_project(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.project = None
     with pytest.raises(InvalidSpec, match="not for a project"):
         connect_to()
@@ -151,7 +151,7 @@ def test_the_bundle_of_a_system_means_its_authorities(connect_to: Connect) -> No
     assert connect_to(cacert="/etc/pki/tls/certs/ca-bundle.crt").session.verify is True
 
 
-def test_the_first_interface_that_a_service_has(cloud: Cloud, connect_to: Connect) -> None:
+def test_the_first_interface_that_a_service_has(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cloud.cinder("GET", "/types", Answer(body={"volume_types": []}))
     assert OpenStackCinder(connect_to(interface=["internal", "public"])).volume_types() == []
     with pytest.raises(InvalidSpec, match="no internal or admin block-storage service"):
@@ -166,7 +166,7 @@ def test_a_ca_that_is_none(connect_to: Connect, tmp_path: Path) -> None:
 
 
 def test_bodies_and_urls_stay_out_of_the_log(
-    cloud: Cloud, connect_to: Connect, caplog: pytest.LogCaptureFixture
+    cloud: ScriptedCloud, connect_to: Connect, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
     cloud.cinder("GET", "/types", Answer(body={"volume_types": [{"name": "private-words"}]}))
@@ -175,7 +175,7 @@ def test_bodies_and_urls_stay_out_of_the_log(
     assert PASSWORD not in caplog.text
 
 
-def test_threads_share_one_connection_and_one_token(cloud: Cloud, connect_to: Connect) -> None:
+def test_threads_share_one_connection_and_one_token(cloud: ScriptedCloud, connect_to: Connect) -> None:
     cinder = OpenStackCinder(connect_to())
     cloud.cinder("GET", "/types", Answer(body={"volume_types": []}))
     answers: list[object] = []
@@ -189,7 +189,7 @@ def test_threads_share_one_connection_and_one_token(cloud: Cloud, connect_to: Co
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 305, 307, 308])
-def test_no_redirect_is_followed(cloud: Cloud, connect_to: Connect, status: int) -> None:
+def test_no_redirect_is_followed(cloud: ScriptedCloud, connect_to: Connect, status: int) -> None:
     """Not on the same host either: another port of it is another server, and its name another address next time."""
     connection = connect_to()
     for there in (f"{cloud.url}/elsewhere", "/elsewhere", cloud.url.replace("127.0.0.1", "localhost") + "/elsewhere"):
@@ -206,7 +206,7 @@ def test_no_redirect_is_followed(cloud: Cloud, connect_to: Connect, status: int)
     assert not [request for request in cloud.requests if request.path == "/elsewhere"]
 
 
-def test_small_things_do_not_become_hundreds_of_mebibytes(cloud: Cloud, connect_to: Connect) -> None:
+def test_small_things_do_not_become_hundreds_of_mebibytes(cloud: ScriptedCloud, connect_to: Connect) -> None:
     connection = connect_to()
     cloud.cinder("GET", "/types", Answer(body=b'{"volume_types":[' + b"{}," * 600_000 + b"{}]}"))
     with pytest.raises(Unavailable, match="would take too much memory"):
@@ -247,7 +247,7 @@ def test_no_json_becomes_more_than_was_judged(item: Callable[[int], str]) -> Non
 
 
 def test_the_metadata_of_all_volumes_is_bounded_in_memory(
-    cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
+    cloud: ScriptedCloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cinder_module, "MAX_METADATA_BYTES", 100_000)
     metadata = {f"k{number}": "v" for number in range(500)}
@@ -262,7 +262,9 @@ def test_the_metadata_of_all_volumes_is_bounded_in_memory(
         cinder.volumes()
 
 
-def test_a_list_of_many_long_pages_ends(cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_list_of_many_long_pages_ends(
+    cloud: ScriptedCloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(http, "MAX_LISTING_BYTES", 1 << 20)
     connection = connect_to()
     for number in range(20):
@@ -274,7 +276,7 @@ def test_a_list_of_many_long_pages_ends(cloud: Cloud, connect_to: Connect, monke
     assert len(cloud.asked("GET", "/types")) == 11
 
 
-def test_what_is_no_openstack_service_is_not_repeated(cloud: Cloud, connect_to: Connect) -> None:
+def test_what_is_no_openstack_service_is_not_repeated(cloud: ScriptedCloud, connect_to: Connect) -> None:
     connection = connect_to()
     inside = {"message": "build 77, database at 10.1.2.3"}
     cloud.cinder("GET", "/types", Answer(403, inside, from_service=False))

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.unit.openstack.cloud import Answer, Cloud
+from tests.unit.openstack.cloud import Answer, ScriptedCloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 VOLUME = {
@@ -23,7 +23,7 @@ COPIES = {
 }
 
 
-class AgedCloud(Cloud):
+class AgedCloud(ScriptedCloud):
     """Tokens are valid for an hour, and the first one is 55 minutes old."""
 
     moved_to = None

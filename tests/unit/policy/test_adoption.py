@@ -21,13 +21,13 @@ from cinderbank.policy.volume_selection import child_name, run_label
 from cinderbank.ports.bank import BackupProvenance
 from tests.fakes.clock import START
 from tests.fakes.many_backups import seal_body, seal_one
-from tests.unit.controllers.policy.test_reconciler import API, BACKUPS, HOUR, TEMPLATE, House
+from tests.unit.controllers.policy.test_reconciler import API, BACKUPS, HOUR, TEMPLATE, PolicyOperator
 from tests.unit.policy.children import DAY, volume, volume_id
 from tests.unit.policy.failing_runs import later
 
 
 def rebuilt(**retention):
-    house = House(retention={"keepLast": 3, **retention})
+    house = PolicyOperator(retention={"keepLast": 3, **retention})
     house.clouds.found = [volume(1)]
     bank = StoredBank(house.store, "a", now=house.clock.now)
     bank.open()

@@ -7,7 +7,7 @@ import pytest
 
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
 from cinderbank.policy.volume_selection import ChildState, RetryAttempt
-from tests.unit.controllers.policy.test_reconciler import HOUR, TEMPLATE, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, TEMPLATE, PolicyOperator
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import child, volume, volume_id
 from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, nights, running
@@ -15,14 +15,14 @@ from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, nights, 
 
 @pytest.mark.parametrize(("template", "expected"), [(HOOKED, [1, 2, 3, 4, 5, 6]), (TEMPLATE, [3, 4, 5, 6])])
 def test_complete_runs_outlast_a_volume_that_keeps_failing(template, expected):
-    house = House(template=template, retention={"keepLast": 3, "failedLast": 0})
+    house = PolicyOperator(template=template, retention={"keepLast": 3, "failedLast": 0})
     nights(house, 3)
     nights(house, 3, {2})
     assert (kept(house), kept(house, 2)) == (expected, [1, 2, 3])
 
 
 def test_the_last_consistent_backup_outlasts_a_hook_that_keeps_failing():
-    house = House(template=HOOKED, retention={"keepLast": 3}, selector={"volumeIDs": [volume_id(1)]})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 3}, selector={"volumeIDs": [volume_id(1)]})
     nights(house, 4)
     assert house.condition("Consistent") == ("True", "HooksHeld")
     nights(house, 4, held=False)
@@ -33,7 +33,7 @@ def test_the_last_consistent_backup_outlasts_a_hook_that_keeps_failing():
 
 @pytest.mark.parametrize("hooks", [HOOKED["spec"]["hooks"], None])
 def test_complete_and_consistent_and_both_are_kept_until_they_are_replaced(hooks):
-    house = House(template=HOOKED, retention={"keepLast": 1})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 1})
     nights(house, 2)
     nights(house, 1, {2})
     nights(house, 1, held=False)
@@ -45,7 +45,7 @@ def test_complete_and_consistent_and_both_are_kept_until_they_are_replaced(hooks
 
 
 def test_a_run_replaces_another_only_if_the_bank_has_all_of_it():
-    house = House(template=HOOKED, retention={"keepLast": 1, "dryRun": True})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 1, "dryRun": True})
     nights(house, 1)
     nights(house, 1, lost={2})
     nights(house, 1, {3})
@@ -55,7 +55,7 @@ def test_a_run_replaces_another_only_if_the_bank_has_all_of_it():
 
 
 def test_a_run_of_the_old_selection_stays_until_one_of_the_new_is_complete():
-    house = House(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
     nights(house, 1)
     house.change(selector={"volumeNames": ["v[13]"]})
     nights(house, 2, {3})
@@ -74,7 +74,7 @@ def test_a_deleted_server_keeps_its_last_sets():
 
 
 def test_a_run_that_skips_a_volume_is_partial_and_replaces_no_complete_one():
-    house = House(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
     nights(house, 1)
     later(house, 24 * HOUR)
     running(house)[2]["status"] = {"phase": "Transferring", "outcome": {}}
@@ -88,7 +88,7 @@ def test_a_run_that_skips_a_volume_is_partial_and_replaces_no_complete_one():
 
 @pytest.mark.parametrize(("count", "most", "partial"), [(3, 3, None), (3, 2, True), (65, 100, True)])
 def test_a_set_that_is_not_the_whole_selection_is_partial(count, most, partial):
-    house = House(template=HOOKED, maxVolumes=most, trigger="now")
+    house = PolicyOperator(template=HOOKED, maxVolumes=most, trigger="now")
     house.clouds.found = [volume(n) for n in range(count)]
     house.settle()
     assert {each["spec"]["set"].get("partial") for each in house.children()} == {partial}
@@ -114,7 +114,7 @@ def test_a_new_server_with_the_old_volumes_does_not_displace_the_sets_of_the_old
 
 
 def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
-    house = House(template=HOOKED, retention={"keepLast": 7})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 7})
     nights(house, 1, {2})
     later(house)
     finish(house, {2}, held=False)
@@ -124,7 +124,7 @@ def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
 
 
 def test_consistent_does_not_speak_of_older_backups_than_the_newest():
-    house = House(template=HOOKED)
+    house = PolicyOperator(template=HOOKED)
     nights(house, 1)
     house.change(template={"spec": {"hooks": None}})
     nights(house, 1)

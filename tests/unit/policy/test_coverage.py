@@ -7,7 +7,7 @@ import pytest
 from cinderbank.api.volume_backup_policy import MAX_LISTED
 from cinderbank.lineage import CSI_PVC_NAME, CSI_PVC_NAMESPACE, RESTORE_UID, restored_volume_metadata
 from tests.unit.controllers.policy.test_pvcs import LABELS, claim
-from tests.unit.controllers.policy.test_reconciler import POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.failing_runs import kept, later, nights
@@ -25,7 +25,7 @@ def lost(house):
 
 
 def with_claims(selector=BY_CLAIM):
-    house = House(selector=selector, retention={"keepLast": 2})
+    house = PolicyOperator(selector=selector, retention={"keepLast": 2})
     house.clouds.found = [volume(1, metadata=DATA), volume(2)]
     claim(house, "data", volume_id(1), labels=LABELS)
     claim(house, "log", volume_id(2), labels=LABELS)
@@ -39,7 +39,7 @@ def restore(house, number, name="", metadata=DATA):
 
 
 def test_a_volume_that_an_edit_drops_is_not_lost():
-    house = House()
+    house = PolicyOperator()
     nights(house, 1)
     house.change(selector={"volumeNames": ["v[23]"]})
     assert lost(house) == lost(house) == []
@@ -47,7 +47,7 @@ def test_a_volume_that_an_edit_drops_is_not_lost():
 
 @pytest.mark.parametrize(("name", "expected"), [("v1", [4]), ("audit", [])])
 def test_only_a_namesake_takes_the_place_of_a_deleted_volume(name, expected):
-    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
     nights(house, 1)
     del house.clouds.found[0]
     restore(house, 4, name, {})
@@ -55,7 +55,7 @@ def test_only_a_namesake_takes_the_place_of_a_deleted_volume(name, expected):
 
 
 def test_a_renamed_volume_is_lost_until_it_is_excluded():
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     nights(house, 1)
     house.clouds.found[0] = volume(1, "other")
     nights(house, 2)
@@ -81,7 +81,7 @@ def test_a_loss_outlasts_the_status_and_ends_with_the_volume():
 
 @pytest.mark.parametrize(("names", "expected"), [("v*", [1]), ("v[23]", [])])
 def test_a_loss_outlasts_a_policy_that_is_applied_anew_with_its_selector(names, expected):
-    house = House()
+    house = PolicyOperator()
     nights(house, 1)
     house.clouds.found[0] = volume(1, "other")
     assert lost(house) == [1]
@@ -138,7 +138,7 @@ def test_a_rollback_costs_no_backup_of_the_old_volume():
 
 @pytest.mark.parametrize(("name", "is_restored", "left"), [("v1", True, []), ("v1-b", True, [1]), ("v1", False, [1])])
 def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(name, is_restored, left):
-    house = House(retention={"keepLast": 1, "includeReplaced": True})
+    house = PolicyOperator(retention={"keepLast": 1, "includeReplaced": True})
     nights(house, 1)
     house.clouds.found = [] if is_restored else [volume(4, name)]
     if is_restored:
@@ -148,7 +148,7 @@ def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(nam
 
 
 def test_an_old_volume_that_was_still_backed_up_displaces_nothing_of_the_restored_one():
-    house = House(retention={"keepLast": 1, "includeReplaced": True})
+    house = PolicyOperator(retention={"keepLast": 1, "includeReplaced": True})
     restore(house, 0, "v1", {})
     nights(house, 1)
     house.clouds.found = house.clouds.found[-1:]
@@ -166,7 +166,7 @@ def test_a_claim_whose_volume_the_project_cannot_see_is_named():
 
 
 def test_a_claim_that_is_newer_than_the_list_of_volumes_is_found():
-    house = House()
+    house = PolicyOperator()
     house.settle()
     house.clouds.found.append(volume(4))
     claim(house, "new", volume_id(4), labels=LABELS)
@@ -186,7 +186,7 @@ def test_a_restored_server_that_the_selector_misses_is_lost_although_its_volume_
 
 
 def test_a_namesake_takes_the_place_of_a_volume_that_is_deleted_days_after_the_restore():
-    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
     nights(house, 1)
     restore(house, 4, "v1", {})
     nights(house, 2)
@@ -197,7 +197,7 @@ def test_a_namesake_takes_the_place_of_a_volume_that_is_deleted_days_after_the_r
 
 @pytest.mark.parametrize(("metadata", "expected"), [({RESTORE_UID: "u"}, [4]), ({}, [])])
 def test_a_namesake_that_a_release_has_restored_takes_the_place_of_a_deleted_volume(metadata, expected):
-    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
     nights(house, 1)
     house.clouds.found[0] = volume(4, "v1", metadata=metadata, created_at=house.clock.now())
     assert lost(house) == expected
@@ -218,7 +218,7 @@ def test_a_claim_that_a_release_has_restored_without_labels_is_lost_after_the_up
 
 
 def test_an_edit_does_not_release_the_lost_volumes_that_the_status_has_no_room_for():
-    house, numbers = House(), range(1, MAX_LISTED + 3)
+    house, numbers = PolicyOperator(), range(1, MAX_LISTED + 3)
     house.clouds.found = [volume(each) for each in (0, *numbers)]
     nights(house, 1)
     house.clouds.found[1:] = [volume(each, "other") for each in numbers]

@@ -13,7 +13,7 @@ from tests.fakes.clock import START
 from tests.fakes.many_backups import seal_one
 from tests.fakes.object_store import MemoryStore
 from tests.unit.controllers.policy.test_pvcs import claim
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import DAY, volume, volume_id
 from tests.unit.policy.failing_runs import HOOKED, kept, later, nights
 from tests.unit.policy.test_adoption import key_at
@@ -36,7 +36,7 @@ def test_ages():
 
 
 def test_keep_within_counts_from_the_newest_backup():
-    house = House(retention={"keepWithin": "2d", "keepLast": 0})
+    house = PolicyOperator(retention={"keepWithin": "2d", "keepLast": 0})
     nights(house, 5)
     assert kept(house) == [3, 4, 5]
     house.change(suspend=True)
@@ -47,7 +47,7 @@ def test_keep_within_counts_from_the_newest_backup():
 def lost(new=(), **spec):
     """Volume 1 has two backups, and is deleted after the second night."""
     retention = {"keepLast": 2, "expireGoneAfter": "3d", **spec.pop("retention", {})}
-    house = House(retention=retention, **spec)
+    house = PolicyOperator(retention=retention, **spec)
     nights(house, 2)
     house.clouds.found = [*house.clouds.found[1:], *new]
     later(house)
@@ -86,7 +86,7 @@ def test_a_dry_run_shows_what_would_expire():
 
 @pytest.mark.parametrize("nights_before", [0, 2])
 def test_a_volume_that_only_the_list_lacks_is_not_gone(nights_before):
-    house = House(retention={"keepLast": 2, "expireGoneAfter": "3d"})
+    house = PolicyOperator(retention={"keepLast": 2, "expireGoneAfter": "3d"})
     nights(house, 2)
     missing = house.clouds.found.pop(0)
     nights(house, nights_before)
@@ -120,7 +120,7 @@ def test_a_restored_volume_lets_them_expire_once_it_has_a_backup():
 
 
 def with_claim(**retention):
-    house = House(selector=BY_CLAIM, rpo="26h", retention={"keepLast": 2, **retention})
+    house = PolicyOperator(selector=BY_CLAIM, rpo="26h", retention={"keepLast": 2, **retention})
     house.clouds.found = [volume(1, metadata=CSI)]
     bind(house, 1)
     nights(house, 2)

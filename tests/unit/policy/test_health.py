@@ -12,14 +12,14 @@ from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.policy.drills import drilled_condition
 from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
-from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.policy.children import child, volume, volume_id
 from tests.unit.policy.failing_runs import later, nights, running
 
 
 @pytest.fixture
 def house():
-    found = House(rpo="26h")
+    found = PolicyOperator(rpo="26h")
     nights(found, 1)
     assert found.condition("RPOMet")[0] == found.condition("Ready")[0] == "True"
     return found
@@ -68,7 +68,7 @@ def test_a_stalled_backup_stalls_its_policy(house):
 
 
 def test_a_backup_that_says_that_it_is_gone_does_not_count():
-    house = House(rpo="26h", trigger="now")
+    house = PolicyOperator(rpo="26h", trigger="now")
     house.settle()
     house.end(conditions=[{"type": "Banked", "status": "False"}])
     house.settle()
@@ -92,7 +92,7 @@ def test_a_policy_is_not_ready_while_its_bank_cannot_be_read(house, error, met):
 
 
 def test_plain_backups_count_only_while_the_bank_reads_them():
-    house, store, backup_id = House(rpo="26h", trigger="now"), MemoryStore(), f"01JD{1:022}"
+    house, store, backup_id = PolicyOperator(rpo="26h", trigger="now"), MemoryStore(), f"01JD{1:022}"
     bank_on(store, "a").open()
     back_up(store, b"x" * 4096, backup_id=backup_id, site="a")
     house.settle()
@@ -109,7 +109,7 @@ def test_plain_backups_count_only_while_the_bank_reads_them():
 
 
 def test_many_backups_are_confirmed_in_parts_and_once():
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.clouds.found = [volume(n) for n in range(MAX_BANK_LOOKUPS + 5)]
     for number in range(MAX_BANK_LOOKUPS + 5):
         house.put_child(number, house.clock.now(), "G")

@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.controllers.policy.reconciler import BATCH_SIZE, PolicyReconciler
 from cinderbank.errors import Forbidden
-from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_servers import with_servers
 from tests.unit.policy.children import volume
 from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, nights, running
@@ -12,7 +12,7 @@ from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, nights, 
 
 @pytest.mark.parametrize("forgets", [False, True])
 def test_three_repeats_with_growing_waits(forgets):
-    house, minutes = House(retention={"failedLast": 0}), []
+    house, minutes = PolicyOperator(retention={"failedLast": 0}), []
     nights(house, 1, {2})
     assert house.status["nextRepeatTime"] == "2026-11-23T12:10:00Z"
     for minute in range(10, 24 * 60, 10):
@@ -50,7 +50,7 @@ def test_volumes_that_need_each_other_are_repeated_together(spec, expected):
     ],
 )
 def test_when_nothing_is_repeated(spec, phase):
-    house = House()
+    house = PolicyOperator()
     nights(house, 1, {2}, phase=phase)
     house.change(**spec)
     later(house, HOUR + 30)
@@ -58,7 +58,7 @@ def test_when_nothing_is_repeated(spec, phase):
 
 
 def test_repeats_displace_no_night_and_do_not_pile_up():
-    house = House(template=HOOKED, retention={"keepLast": 3})
+    house = PolicyOperator(template=HOOKED, retention={"keepLast": 3})
     later(house, 24 * HOUR)
     for _ in range(5):
         for _ in range(4):
@@ -71,7 +71,7 @@ def test_repeats_displace_no_night_and_do_not_pile_up():
 
 
 def test_a_repeat_continues_after_a_restart():
-    house = House(template=HOOKED)
+    house = PolicyOperator(template=HOOKED)
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     nights(house, 1, {2})
     house.clock.advance(HOUR)
@@ -83,7 +83,7 @@ def test_a_repeat_continues_after_a_restart():
 
 
 def test_a_refused_repeat_is_not_tried_without_end():
-    house = House()
+    house = PolicyOperator()
     nights(house, 1, {2})
     house.kube.failing["create"] = Forbidden("quota")
     for _ in range(5):
@@ -94,7 +94,7 @@ def test_a_refused_repeat_is_not_tried_without_end():
 
 @pytest.mark.parametrize(("phase", "repeated"), [("Completed", set()), ("Failed", {1, 2, 3})])
 def test_a_clean_up_that_keeps_failing_holds_nothing_up(phase, repeated):
-    house = House(trigger="now")
+    house = PolicyOperator(trigger="now")
     house.settle()
     left = {"type": "CleanedUp", "status": "False", "reason": "CleanUpFailing"}
     house.end("CleaningUp", outcome={"phase": phase, "final": False}, conditions=[left])

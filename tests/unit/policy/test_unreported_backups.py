@@ -11,7 +11,7 @@ from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, key_of
 from cinderbank.kube.watch import Resync
 from cinderbank.policy.volume_selection import Floor
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.failing_runs import HOOKED, nights, running
 
@@ -40,7 +40,7 @@ def set_floor(monkeypatch, floor):
 
 @with_and_without_hooks
 def test_a_late_run_replaces_an_overdue_repeat(spec):
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     nights(house, 1, {2})
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
     house.tick()
@@ -51,7 +51,7 @@ def test_a_late_run_replaces_an_overdue_repeat(spec):
 
 @pytest.mark.parametrize(("failing", "due_in_seconds"), [((), 24 * HOUR), ({2}, HOUR)], ids=["run", "repeat"])
 def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds):
-    house = House(template=HOOKED)
+    house = PolicyOperator(template=HOOKED)
     nights(house, 1, failing)
     house.kube.failing["create"] = Unavailable("down")
     house.clock.advance(due_in_seconds)
@@ -66,7 +66,7 @@ def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds)
 
 @with_and_without_hooks
 def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     house.clock.advance(24 * HOUR)
     house.tick()
     house.change(trigger="now")
@@ -75,7 +75,7 @@ def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
 
 
 def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_its_time(monkeypatch):
-    house = House()
+    house = PolicyOperator()
     nights(house, 1)
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
     set_floor(monkeypatch, Floor(overdue_at={volume_id(2): house.clock.now() - timedelta(minutes=10)}))
@@ -86,7 +86,7 @@ def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_
 
 
 def test_the_periodic_list_finds_a_deletion_although_the_creation_was_never_reported():
-    house = House()
+    house = PolicyOperator()
     house.clock.advance(24 * HOUR)
     house.tick()
     deleted, *others = house.children()

@@ -21,7 +21,7 @@ SHA256 = hashlib.sha256(CONTENT).hexdigest()
 CHUNK = layout.chunk("site-b", OTHER_BACKUP, 1, 0)
 
 
-class Bucket:
+class AuditedBucket:
     """What audits ask of a bucket: a bank in memory, below one prefix."""
 
     def __init__(self, store: MemoryStore) -> None:
@@ -34,7 +34,7 @@ class Bucket:
         return self._store.objects[key.partition("/")[2]]
 
 
-class Gate:
+class AuditedGate:
     """What audits ask of a gate."""
 
     def __init__(self, *did: tuple[str, str]) -> None:
@@ -65,7 +65,7 @@ def store() -> MemoryStore:
 
 
 def audited(store: MemoryStore, ledger: Ledger, folder: Path) -> int:
-    return audit_bank(Bucket(store), "prefix", ledger, folder)  # type: ignore[arg-type]
+    return audit_bank(AuditedBucket(store), "prefix", ledger, folder)  # type: ignore[arg-type]
 
 
 def test_a_bank_as_it_must_be(store: MemoryStore, ledger: Ledger, tmp_path: Path) -> None:
@@ -125,7 +125,7 @@ def test_other_bytes(store: MemoryStore, tmp_path: Path) -> None:
 
 
 def traced(ledger: Ledger, *did: tuple[str, str]) -> int:
-    return audit_trace(Gate(*did), "a", "b", ledger)  # type: ignore[arg-type]
+    return audit_trace(AuditedGate(*did), "a", "b", ledger)  # type: ignore[arg-type]
 
 
 def test_what_the_other_has_deleted_may_be_freed(ledger: Ledger) -> None:
@@ -160,4 +160,4 @@ def test_anything_else_of_the_other_is_told(ledger: Ledger, did: tuple[str, str]
 
 def test_a_gate_that_saw_nothing_is_no_witness(ledger: Ledger) -> None:
     with pytest.raises(AssertionError, match="not in front"):
-        audit_trace(Gate(), "c", "b", ledger)  # type: ignore[arg-type]
+        audit_trace(AuditedGate(), "c", "b", ledger)  # type: ignore[arg-type]

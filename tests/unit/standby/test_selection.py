@@ -5,12 +5,12 @@ import pytest
 from cinderbank import lineage
 from cinderbank.api.volume_standby import StandbySelector
 from cinderbank.standby.observed import selects
-from tests.unit.bank.catalog.test_run_choice import Bank, run
+from tests.unit.bank.catalog.test_run_choice import BankWithRuns, run
 
 
 def test_a_pvc_is_followed_to_its_next_volume():
     pvc = {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: "data"}
-    targets = Bank(run(1, "a", 1, pvc) + run(2, "b", 1, pvc)).scan([]).targets
+    targets = BankWithRuns(run(1, "a", 1, pvc) + run(2, "b", 1, pvc)).scan([]).targets
     assert {source: each.volume_name for source, each in targets.items()} == {"shop/data": "b"}
 
 

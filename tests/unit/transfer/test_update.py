@@ -25,7 +25,7 @@ CHUNK, BLOCK = MIB // 4, 4096
 CHANGES_ONLY = StandbyUpdateResult(compared_all=False)
 
 
-class Standby:
+class StandbyDevice:
     """A source volume, its backups by number, and a device that has the first of them."""
 
     def __init__(self, folder, keks):
@@ -89,7 +89,7 @@ def meter(size_bytes):
 
 @pytest.fixture(params=[(), (KeyEncryptionKey(bytes(range(32))),)], ids=["plain", "encrypted"])
 def standby(request, tmp_path):
-    return Standby(tmp_path, request.param)
+    return StandbyDevice(tmp_path, request.param)
 
 
 def test_the_first_fill_leaves_no_old_data(standby):

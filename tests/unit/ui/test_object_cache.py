@@ -10,7 +10,7 @@ from cinderbank.ui.object_cache import FORBIDDEN_RETRY_SECONDS, RETRY_SECONDS, K
 CHECK = {"kind": "BankCheck", "metadata": {"namespace": "team", "name": "a", "uid": "a", "resourceVersion": "8"}}
 
 
-class Server:
+class CachedApiServer:
     def __init__(self):
         self.requests, self.errors, self.events = [], {}, []
 
@@ -35,7 +35,7 @@ def collection_of(server):
 
 
 def test_it_lists_once_and_continues_at_the_last_event():
-    checks = collection_of(server := Server())
+    checks = collection_of(server := CachedApiServer())
     server.events = [("DELETED", CHECK)]
     assert [checks.run_once(), checks.run_once()] == [RETRY_SECONDS] * 2
     assert server.requests == ["list", "watch 7", "watch 8"] and not checks.items
@@ -53,7 +53,7 @@ def test_it_lists_once_and_continues_at_the_last_event():
     ],
 )
 def test_after_an_error_it_waits_and_lists_again(monkeypatch, failing, error, is_shown, items):
-    checks, slept = collection_of(server := Server()), []
+    checks, slept = collection_of(server := CachedApiServer()), []
     monkeypatch.setattr("time.sleep", slept.append)
     server.errors[failing] = error("no")
     assert checks.run_once() + sum(slept) == RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS * (error is Forbidden)

@@ -23,13 +23,13 @@ clock = ProcessClock(seed)
 count_assertions()
 
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402
-from tests.simulation.support.one_team.driver import Life  # noqa: E402
+from tests.simulation.support.one_team.driver import OneTeamSimulation  # noqa: E402
 from tests.simulation.support.one_team.fixed_sequence import STEPS, tour  # noqa: E402
 from tests.simulation.support.watches import Staleness  # noqa: E402
 
 remember_results()
 with tempfile.TemporaryDirectory() as folder:
-    life = Life(clock, seed, Path(folder), None if has_current_views else Staleness(seed))
+    life = OneTeamSimulation(clock, seed, Path(folder), None if has_current_views else Staleness(seed))
     try:
         if days == "tour":
             tour(life)

@@ -11,7 +11,7 @@ from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.one_team.disasters import DISASTERS
 from tests.simulation.support.one_team.events import ACTS, TROUBLES, the_cluster_is_copied
 from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import Team
 
 NOTICE_SECONDS = 16 * MINUTE
@@ -22,14 +22,14 @@ REQUIRED_ACTS = ("fail_over_and_back", "fail_over_to_a_standby", "undo_a_rollbac
 """They need a healthy site, so the draw may never reach them. A simulation of LONG_DAYS or more then ends with them."""
 
 
-class Life(logging.Handler):
+class OneTeamSimulation(logging.Handler):
     def __init__(self, clock, seed, folder, staleness=None):
         super().__init__(logging.ERROR)
         logging.getLogger().addHandler(self)
         self.bugs = []
         self.rng = random.Random(seed)
         # With their own numbers, so that a change of the operator seldom changes the events of a seed.
-        self.site = Site(clock, random.Random(f"ids {seed}"), folder, staleness=staleness)
+        self.site = SimulatedSite(clock, random.Random(f"ids {seed}"), folder, staleness=staleness)
         self.team = Team(self.site, random.Random(f"team {seed}"))
         self.troubles = {}
         self.promises = Promises(self.team, self.troubles)
@@ -69,7 +69,7 @@ class Life(logging.Handler):
     def play(self, days, names, steps=()):
         """Runs only these events or `steps`, after some days without events. A trouble begins, and goes on."""
         events = {each.__name__: each for each in (*ACTS, *DISASTERS, *STALE_EVENTS, *steps)}
-        events |= {each.__name__: partial(Life.begin, trouble=each) for each in TROUBLES}
+        events |= {each.__name__: partial(OneTeamSimulation.begin, trouble=each) for each in TROUBLES}
         for _ in range(days):
             self.day(acts=0)
         for name in names:

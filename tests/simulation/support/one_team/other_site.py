@@ -14,7 +14,7 @@ from tests.simulation.invariants.restores import SYNC_MAY_BEGIN, pvc_volumes
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.cluster import copied, serve
 from tests.simulation.support.one_team.pvc_events import BY_LABEL, BY_NAME, run_despite_kills
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import SITE, Backup
 
 POLICY = object_path("VolumeBackupPolicy", "team", "db")
@@ -27,7 +27,7 @@ def printed_commands(done, containing):
     return [shlex.split(each) for each in dict.fromkeys(commands) if containing in each]
 
 
-class OtherSite(Site):
+class OtherSite(SimulatedSite):
     """A cloud and a cluster of its own, with the team's Secrets. The first site stands still while this one runs."""
 
     def __init__(self, team, rng):

@@ -10,7 +10,7 @@ from uuid import UUID
 from cinderbank.bank import layout
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import object_path
-from tests.simulation.support.site import Site
+from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import DISKS, SITE
 
 TOMBSTONES = layout.folder(SITE, "tombs")
@@ -27,7 +27,7 @@ def restore_objects(source, target, rng):
     target.restart()
 
 
-class SecondCluster(Site):
+class SecondCluster(SimulatedSite):
     """It has the bank and the site name of the first one, and a cloud of its own with clones of the volumes."""
 
     def __init__(self, first, rng):

@@ -21,11 +21,11 @@ clock = ProcessClock(seed)
 count_assertions()
 
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402
-from tests.simulation.support.three_teams.driver import EVENTS, TOUR, Life  # noqa: E402
+from tests.simulation.support.three_teams.driver import EVENTS, TOUR, ThreeTeamsSimulation  # noqa: E402
 
 remember_results()
 with tempfile.TemporaryDirectory() as folder:
-    life = Life(clock, seed, Path(folder))
+    life = ThreeTeamsSimulation(clock, seed, Path(folder))
     if words == ["tour"]:
         events = TOUR
     elif words[0].isdecimal():

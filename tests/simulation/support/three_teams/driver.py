@@ -109,7 +109,7 @@ TOUR = (
 """It must evaluate every invariant."""
 
 
-class Life(logging.Handler):
+class ThreeTeamsSimulation(logging.Handler):
     def __init__(self, clock, seed, folder):
         super().__init__(logging.ERROR)
         logging.getLogger().addHandler(self)

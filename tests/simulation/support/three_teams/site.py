@@ -15,7 +15,7 @@ from tests.fakes.pods import Freeze
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.jobs import Jobs
 from tests.simulation.support.shared_cluster import SECRETS, Prefix
-from tests.simulation.support.site import Cloud, FakeClouds, OnFakes, Store
+from tests.simulation.support.site import FakeClouds, OnFakes, SimulatedCloud, SimulatedStore
 from tests.simulation.support.two_clusters import ReplaceableCluster
 from tests.simulation.support.watches import Staleness
 
@@ -50,7 +50,7 @@ OWN_ENDPOINT = "https://s3.team.invalid"
 HANGING_COMMAND = "sleep infinity"
 
 
-class Bucket(Store):
+class SimulatedBucket(SimulatedStore):
     def __init__(self, clock, faults):
         super().__init__(clock, faults)
         self.written_at = {}
@@ -135,12 +135,12 @@ class ThreeTeams(ReplaceableCluster):
     exact_seconds = 20
 
     def __init__(self, clock, folder, seed):
-        self.own_cloud = Cloud(clock, Faults(), 0.5, 0, 0, 0, 0)
+        self.own_cloud = SimulatedCloud(clock, Faults(), 0.5, 0, 0, 0, 0)
         self.own_cloud.rng = random.Random(f"own cloud {seed}")
         super().__init__(clock, folder, f"ids {seed}", Staleness(seed))
         self.kube.execute = self._execute_hook
         for name in (MAIN_BUCKET, OFFSITE_BUCKET, OWN_BUCKET):
-            self.stores[name] = Bucket(clock, self.faults)
+            self.stores[name] = SimulatedBucket(clock, self.faults)
 
     def populate(self):
         """Adds the teams and the ClusterBackupBanks, and makes the first backups."""

@@ -19,7 +19,7 @@ from tests.fakes.object_store import MemoryStore
 CLAIM = ("shop", "data")
 
 
-class World:
+class BankWithPvcs:
     def __init__(self) -> None:
         self.store = MemoryStore()
         self.bank = StoredBank(self.store, SITE, now=lambda: self.store.now)
@@ -36,39 +36,39 @@ class World:
 
 
 @pytest.fixture
-def world() -> World:
-    found = World()
+def world() -> BankWithPvcs:
+    found = BankWithPvcs()
     for number in range(3):
         found.add(number, "other", volume=15)
     return found
 
 
-def test_backups_of_other_claims_are_no_doubt(world: World) -> None:
+def test_backups_of_other_claims_are_no_doubt(world: BankWithPvcs) -> None:
     assert world.doubt() == ""
-    assert World().doubt() == ""
+    assert BankWithPvcs().doubt() == ""
 
 
-def test_another_bank_proves_nothing(world: World) -> None:
+def test_another_bank_proves_nothing(world: BankWithPvcs) -> None:
     assert f"holds bank {world.id}, not 123" in world.bank.doubt_about(CLAIM, "123")
 
 
-def test_a_bucket_that_was_emptied_proves_nothing(world: World) -> None:
+def test_a_bucket_that_was_emptied_proves_nothing(world: BankWithPvcs) -> None:
     world.store.objects.clear()
     assert "any more" in world.doubt()
 
 
 @pytest.mark.parametrize("claims", ["data", "data a", "a data", "a data b", "a data a"])
-def test_a_backup_of_any_site_and_time_counts(world: World, claims: str) -> None:
+def test_a_backup_of_any_site_and_time_counts(world: BankWithPvcs, claims: str) -> None:
     keys = {claim: world.add(10 + number, claim, site="far") for number, claim in enumerate(claims.split())}
     assert keys["data"].backup_id in world.doubt()
 
 
-def test_a_volume_that_was_created_for_the_claim_counts(world: World) -> None:
+def test_a_volume_that_was_created_for_the_claim_counts(world: BankWithPvcs) -> None:
     world.add(10, "moved", volume_metadata={lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"})
     assert "once belonged to PVC shop/data" in world.doubt()
 
 
-def test_an_unreadable_backup_counts_until_it_is_deleted(world: World) -> None:
+def test_an_unreadable_backup_counts_until_it_is_deleted(world: BankWithPvcs) -> None:
     key = world.add(10, "other")
     world.store.put(layout.manifest(*key), b"{}")
     assert "cannot be read" in world.doubt()
@@ -77,7 +77,7 @@ def test_an_unreadable_backup_counts_until_it_is_deleted(world: World) -> None:
 
 
 @pytest.mark.parametrize("left", ["manifest", "second manifest", "index", "seal"])
-def test_what_is_left_of_a_backup_counts(world: World, left: str) -> None:
+def test_what_is_left_of_a_backup_counts(world: BankWithPvcs, left: str) -> None:
     key = world.add(10, "data")
     manifest, seal = (world.store.objects.pop(name(*key)) for name in (layout.manifest, layout.commit_record))
     name, body = {
@@ -90,7 +90,7 @@ def test_what_is_left_of_a_backup_counts(world: World, left: str) -> None:
     assert key.backup_id in world.doubt()
 
 
-def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World) -> None:
+def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: BankWithPvcs) -> None:
     def run(key: PointKey) -> None:
         world.store.objects.pop(layout.commit_record(*key), None)
         world.store.put(layout.intent(*key[:2]), SessionIntent(key.volume_id, ()).dump())
@@ -103,7 +103,9 @@ def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World)
     assert "has no commit record" in world.doubt()
 
 
-def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_bank_costs_two_manifests_for_each_steady_volume(
+    world: BankWithPvcs, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(absence, "MAX_MIDDLE_MANIFESTS", 5)
     monkeypatch.setattr(volume_listing, "SMALL_SITE_BACKUPS", 5)
     for number in range(10, 50):
@@ -119,7 +121,7 @@ def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, m
     assert "at most 0 are read" in world.doubt()
 
 
-def test_a_limit_is_a_doubt_and_an_outage_an_error(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_limit_is_a_doubt_and_an_outage_an_error(world: BankWithPvcs, monkeypatch: pytest.MonkeyPatch) -> None:
     world.store.fail_next("GET")
     with pytest.raises(Unavailable):
         world.doubt()

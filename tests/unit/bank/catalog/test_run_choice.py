@@ -70,7 +70,7 @@ def days(make, first, last, volumes):
     return [each for day in range(first, last + 1) for each in make(day, volumes)]
 
 
-class Bank:
+class BankWithRuns:
     def __init__(self, made):
         self.store, self.days, self.minutes = MemoryStore(), {}, {}
         self.bank = bank_on(self.store, now=lambda: LATER)
@@ -164,7 +164,7 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_restores_and_standbys_choose_alike(case):
     made, *expected = CASES[case]
-    bank, names = Bank(made), [each[0] for each in expected[0].split()]
+    bank, names = BankWithRuns(made), [each[0] for each in expected[0].split()]
     for order in (names, names[::-1]):
         assert bank.shown(bank.choose(order)) == expected[0]
         assert bank.shown(bank.choose(order, RunChoiceMode.SAME_RUN)) == expected[-1]
@@ -199,7 +199,7 @@ OBJECTIVE_CASES = {
 @pytest.mark.parametrize("case", OBJECTIVE_CASES)
 def test_same_run_does_not_go_back_beyond_the_objective(case):
     made, expected = OBJECTIVE_CASES[case]
-    bank = Bank(made)
+    bank = BankWithRuns(made)
     assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN)) == expected
 
 
@@ -208,13 +208,13 @@ def test_a_group_needs_no_consent_within_the_objective(objective_days, expected)
     made = cluster_run(96, "ab", objective_days, HOOKS)
     for day in (97, 98, 99):
         made += cluster_run(day, "a", objective_days, HOOKS)
-    bank = Bank(made)
+    bank = BankWithRuns(made)
     assert bank.shown(bank.choose("ab")) == expected
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_the_operator_predicts_the_choice_without_the_bank(case):
-    bank = Bank(CASES[case][0])
+    bank = BankWithRuns(CASES[case][0])
     members = [Backup.of(bank.bank.find(each, "site-a")) for each in bank.days]
     points = restorable_points(BankedBackup(each, each.at) for each in members)
     choice = bank.choose({each.name for each in members})
@@ -225,36 +225,36 @@ def test_the_operator_predicts_the_choice_without_the_bank(case):
 
 
 def test_the_objective_counts_back_from_as_of():
-    bank = Bank(cluster_run(1, "ab", 1.5) + cluster_run(2, "a", 1.5))
+    bank = BankWithRuns(cluster_run(1, "ab", 1.5) + cluster_run(2, "a", 1.5))
     assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN, as_of=NOW + timedelta(days=2.4))) == "a1 b1"
     assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN, as_of=NOW + timedelta(days=2.6))) == "a2 b1"
 
 
 def test_a_standby_names_the_missing_volume_and_advances_only_groups_together():
     made = hooks(1, "abc", 3) + hooks(2, "ab", 3) + hooks(3, "ab", 3) + run(3, "de", policy="plain")
-    scan = Bank(made).scan([*"abde"])
+    scan = BankWithRuns(made).scan([*"abde"])
     assert scan.held_back.keys() == {*map(volume_id, "ab")}
     assert all("has 2 newer runs" in each and each.endswith("backup of c") for each in scan.held_back.values())
     assert scan.runs[volume_id("a")] == scan.runs[volume_id("b")] and len({*scan.runs.values()}) == 3
 
 
 def test_a_member_that_is_unreadable_or_later_than_as_of_is_missing():
-    bank = Bank(days(hooks, 1, 2, "ab"))
+    bank = BankWithRuns(days(hooks, 1, 2, "ab"))
     assert bank.shown(bank.choose("a", as_of=minute(bank.minutes["a", 2]))) == "a1"
-    bank = Bank(days(hooks, 1, 2, "ab"))
+    bank = BankWithRuns(days(hooks, 1, 2, "ab"))
     bank.store.put(layout.manifest("site-a", backup_id(bank.minutes["b", 2]), volume_id("b")), b"garbage")
     assert bank.shown(bank.choose("a")) == "a1"
 
 
 def test_a_run_that_completes_between_two_dry_runs_does_not_split_a_group():
-    before, after = Bank(hooks(1, "ab") + hooks(2, "a")), Bank(days(hooks, 1, 2, "ab"))
+    before, after = BankWithRuns(hooks(1, "ab") + hooks(2, "a")), BankWithRuns(days(hooks, 1, 2, "ab"))
     assert after.shown(choose_backups(before.histories("b") | after.histories("a"))) == "a1 b1"
     assert after.shown(choose_backups(before.histories("a") | after.histories("b"))) == "a2 b2"
 
 
 def test_half_a_run_after_a_failover_goes_back_to_the_site_that_the_data_came_from():
     marks = lineage.restored_volume_metadata(volume_id("a"), {}, NOW + timedelta(days=2))
-    bank = Bank(hooks(1, "ab") + hooks(3, "x", site="site-b", volume_name="a", volume_metadata=marks))
+    bank = BankWithRuns(hooks(1, "ab") + hooks(3, "x", site="site-b", volume_name="a", volume_metadata=marks))
     assert bank.shown(bank.choose("ab")) == "a1 b1"
     assert bank.shown(bank.choose("ab", site="site-b")) == "a?"
 
@@ -263,13 +263,13 @@ def test_half_a_run_after_a_failover_goes_back_to_the_site_that_the_data_came_fr
 def test_a_group_gets_its_newest_complete_run_whichever_members_fail(seed):
     rng = random.Random(seed)
     runs = {1: "abcd"} | {day: [it for it in "abcd" if rng.random() < 0.75] for day in range(2, 9)}
-    bank, names = Bank([it for day, good in runs.items() for it in hooks(day, good, 4)]), rng.sample("abcd", 3)
+    bank, names = BankWithRuns([it for day, good in runs.items() for it in hooks(day, good, 4)]), rng.sample("abcd", 3)
     complete = max(day for day, good in runs.items() if len(good) == 4)
     is_far = max(day for day, good in runs.items() if {*good} & {*names}) - complete > 2
     assert bank.shown(bank.choose(names)) == " ".join(f"{it}{complete}{'?' * is_far}" for it in sorted(names))
 
 
 def test_a_run_with_snapshots_in_the_future_comes_last_for_restores_and_standbys():
-    bank = Bank(hooks(1, "ab") + hooks(2, "ab", snapshot_at=LATER + timedelta(days=30)) + hooks(3, "ab"))
+    bank = BankWithRuns(hooks(1, "ab") + hooks(2, "ab", snapshot_at=LATER + timedelta(days=30)) + hooks(3, "ab"))
     assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN)) == "a3 b3"
     assert [bank.days[each.backup_id] for each in bank.scan(["a", "b"]).targets.values()] == [3, 3]

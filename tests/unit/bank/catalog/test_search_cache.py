@@ -30,7 +30,7 @@ BY_CLAIM = BackupSelector(tags=claim_tags(7))
 every_selector = pytest.mark.parametrize("selector", [BY_ID, BY_NAME, BY_CLAIM], ids=["id", "name", "claim"])
 
 
-class World:
+class SearchedBank:
     def __init__(self, backups: int = 400, volumes: int = 50) -> None:
         self.store = LargeBank(backups, volumes)
         self.reopen()
@@ -57,11 +57,11 @@ class World:
 
 
 @pytest.fixture
-def world(monkeypatch: pytest.MonkeyPatch) -> World:
+def world(monkeypatch: pytest.MonkeyPatch) -> SearchedBank:
     """A bank that counts as large, and that was searched a moment ago."""
     monkeypatch.setattr(volume_listing, "SMALL_SITE_BACKUPS", 20)
     monkeypatch.setattr(volume_listing, "MAX_RANGE_BACKUPS", 30)
-    found = World()
+    found = SearchedBank()
     found.chosen(BY_NAME)
     return found
 
@@ -70,7 +70,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
 @pytest.mark.parametrize("divisor", sample_and_all(20, 1))
 def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: int, divisor: int) -> None:
     volumes = max(3, volumes // divisor)
-    world = World(100_000 // divisor, volumes)
+    world = SearchedBank(100_000 // divisor, volumes)
     name, claim = BackupSelector(volume_name="vol-2"), BackupSelector(tags=claim_tags(2))
     found = world.chosen(name)
     assert (found.backup_id, found.warnings) == (world.store.newest(2).backup_id, ())
@@ -85,7 +85,7 @@ def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: 
     assert world.refusal(BackupSelector(tags=claim_tags(-1))) == "NoBackupFits"
 
 
-def test_ranges_list_each_backup_once(world: World) -> None:
+def test_ranges_list_each_backup_once(world: SearchedBank) -> None:
     deleted = [world.store.key(number) for number in (0, 19, 20, 49, 50, 399)]
     for key in deleted:
         world.store.put(layout.tombstone(*key[:2]), b"")
@@ -102,13 +102,15 @@ def test_ranges_list_each_backup_once(world: World) -> None:
 
 
 @every_selector
-def test_a_further_search_costs_the_same_few_requests_for_any_volume(world: World, selector: BackupSelector) -> None:
+def test_a_further_search_costs_the_same_few_requests_for_any_volume(
+    world: SearchedBank, selector: BackupSelector
+) -> None:
     assert world.chosen(selector).backup_id == world.store.newest(7).backup_id
     assert world.store.requests.total() <= 10
 
 
 @every_selector
-def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: World, selector: BackupSelector) -> None:
+def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: SearchedBank, selector: BackupSelector) -> None:
     world.add(8, timedelta(minutes=1), named=8)
     world.store.now += search_cache.MAX_LISTING_AGE * 2
     world.chosen(BY_NAME)
@@ -118,7 +120,7 @@ def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: World, se
 
 @every_selector
 @pytest.mark.parametrize("how", ["tombstone", "seal"])
-def test_a_deleted_backup_is_not_chosen(world: World, selector: BackupSelector, how: str) -> None:
+def test_a_deleted_backup_is_not_chosen(world: SearchedBank, selector: BackupSelector, how: str) -> None:
     key = world.store.newest(7)
     if how == "tombstone":
         world.store.put(layout.tombstone(*key[:2]), b"")
@@ -130,7 +132,9 @@ def test_a_deleted_backup_is_not_chosen(world: World, selector: BackupSelector, 
 
 @every_selector
 @pytest.mark.parametrize("how", ["manifest", "lost", "report"])
-def test_a_damaged_backup_is_passed_over_with_a_warning(world: World, selector: BackupSelector, how: str) -> None:
+def test_a_damaged_backup_is_passed_over_with_a_warning(
+    world: SearchedBank, selector: BackupSelector, how: str
+) -> None:
     key = world.store.newest(7)
     if how == "manifest":
         redundancy.put(world.store, layout.manifest(*key), b"{")
@@ -148,7 +152,9 @@ def test_a_damaged_backup_is_passed_over_with_a_warning(world: World, selector: 
 
 @pytest.mark.parametrize("selector", [BY_NAME, BY_CLAIM], ids=["name", "claim"])
 @pytest.mark.parametrize("seen_by", ["its id", "its intent", "a new listing"])
-def test_another_volume_that_takes_the_name_is_noticed(world: World, selector: BackupSelector, seen_by: str) -> None:
+def test_another_volume_that_takes_the_name_is_noticed(
+    world: SearchedBank, selector: BackupSelector, seen_by: str
+) -> None:
     age = timedelta(minutes=1) if seen_by == "its id" else 3.5 * RUN
     intent = layout.intent(SITE, listing.first_id(world.store.now - age))
     if seen_by == "its intent":
@@ -162,7 +168,7 @@ def test_another_volume_that_takes_the_name_is_noticed(world: World, selector: B
 
 
 def test_manifests_of_many_volumes_are_kept_even_if_the_listing_is_short() -> None:
-    world = World(200, 200)
+    world = SearchedBank(200, 200)
     world.chosen(BY_NAME)
     assert "as listed at" not in world.chosen(BY_CLAIM).message
     assert world.store.requests["GET"] == 2
@@ -178,12 +184,12 @@ def test_a_search_that_runs_out_of_time_goes_on_at_the_next_try() -> None:
     assert isinstance(found, SelectedBackup) and found.backup_id == store.newest(7).backup_id
 
 
-def test_a_volume_that_has_lost_its_name_is_noticed(world: World) -> None:
+def test_a_volume_that_has_lost_its_name_is_noticed(world: SearchedBank) -> None:
     world.add(7, timedelta(minutes=1), named=77)
     assert world.refusal(BY_NAME) == "NoBackupFits"
 
 
-def test_other_tags_are_not_taken_from_what_is_kept(world: World) -> None:
+def test_other_tags_are_not_taken_from_what_is_kept(world: SearchedBank) -> None:
     key = PointKey(SITE, BackupId(listing.first_id(world.store.now)), volume_id(7))
     seal_one(world.store, key, volume_name="vol-7", tags={"app": "db"})
     world.chosen(BY_NAME)
@@ -191,7 +197,7 @@ def test_other_tags_are_not_taken_from_what_is_kept(world: World) -> None:
 
 
 def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    world: SearchedBank, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_MANIFESTS", 20)
     world.add(7, timedelta(minutes=1), named=77)
@@ -201,14 +207,16 @@ def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
     assert world.bank.doubt_about(("shop", "new"), BANK_ID) == ""
 
 
-def test_a_bank_beyond_the_limits_is_still_searched_by_volume_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bank_beyond_the_limits_is_still_searched_by_volume_id(
+    world: SearchedBank, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(volume_listing, "MAX_SITE_BACKUPS", 100)
     world.reopen()
     assert world.refusal(BY_NAME) == "SelectorTooWide"
     assert world.chosen(BY_ID).backup_id == world.store.newest(7).backup_id
 
 
-def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
+def test_all_volumes_are_listed_with_their_newest_backups(world: SearchedBank) -> None:
     assert from_bank.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
     history = [each.key for each in from_bank.history_in_bank(world.bank, NOW + 4.5 * RUN)]
     assert sorted(history) == [world.store.key(each) for each in (*range(50), *range(150, 250))]
@@ -217,7 +225,7 @@ def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
 
 
 def test_the_dry_runs_of_a_small_bank_share_its_manifests() -> None:
-    world = World(backups=50, volumes=50)
+    world = SearchedBank(backups=50, volumes=50)
     for volume in range(3):
         found = world.chosen(BackupSelector(tags=claim_tags(volume), with_history=True))
         assert found.backup_id == world.store.newest(volume).backup_id

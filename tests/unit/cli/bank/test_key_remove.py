@@ -13,7 +13,7 @@ from cinderbank.stores.filesystem import FilesystemStore
 from tests.fakes.backups import bank_on
 
 
-class Bank:
+class BankWithThreeKeys:
     """A directory bank with the keys `old`, `new` and `safe`, and one backup."""
 
     def __init__(self, capsys):
@@ -40,7 +40,7 @@ class Bank:
 @pytest.fixture
 def bank(bank_file, capsys, monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    return Bank(capsys)
+    return BankWithThreeKeys(capsys)
 
 
 @pytest.mark.parametrize("words", ["remove {old}", "remove {old} --dry-run", "remove {old} --yes"])

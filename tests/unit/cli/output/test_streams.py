@@ -45,7 +45,7 @@ class Kube(WatchedKube):
         return super().create(path, deep_merge(body, {"metadata": {"name": name, "namespace": "shop"}}))
 
 
-class World:
+class CommandTargets:
     """A cloud, a bank with two backups, and a cluster without an operator."""
 
     def __init__(self, cloud, s3, kube):
@@ -133,16 +133,16 @@ def world(cloud, s3, monkeypatch):
     monkeypatch.setenv("PATH", "")  # no guestfish, whose virtual machine would take minutes
     with serving(kube := Kube()) as kubeconfig:
         Path("kubeconfig").write_text(json.dumps(kubeconfig))
-        yield World(cloud, s3, kube)
+        yield CommandTargets(cloud, s3, kube)
 
 
 class Row(NamedTuple):
     arguments: str
     printed: str
     """A part of stdout. Empty if the command prints nothing there."""
-    is_done: Callable[[World], object] | None = None
+    is_done: Callable[[CommandTargets], object] | None = None
     """None if the command changes nothing."""
-    before: Callable[[World], object] = lambda world: None
+    before: Callable[[CommandTargets], object] = lambda world: None
     code: int = 0
     """With working streams. A command that needs more than these fakes shows that its failure is not hidden."""
     serves: bool = False
@@ -156,8 +156,10 @@ ROWS = {
         lambda world: "second" in world.objects("backupbanks"),
         code=1,
     ),
-    "backup": Row(f"v0 {LOCAL}", "Completed", World.is_backed_up),
-    "restore": Row(f"v0 --yes {LOCAL}", "Completed", lambda world: world.cloud.made_of, World.back_up_the_volume),
+    "backup": Row(f"v0 {LOCAL}", "Completed", CommandTargets.is_backed_up),
+    "restore": Row(
+        f"v0 --yes {LOCAL}", "Completed", lambda world: world.cloud.made_of, CommandTargets.back_up_the_volume
+    ),
     "move": Row("--from=same --to=same", "", code=64),
     "rollback": Row(f"--undo restore/none --yes {CLUSTER}", "", code=65),
     "files list": Row("db", "", code=64),
@@ -184,10 +186,12 @@ ROWS = {
         f"restore/reserved --size-gib 2 {CLUSTER}",
         "",
         lambda world: world.objects("volumerestores")["reserved"]["spec"]["extendToGiB"] == 2,
-        World.reserve_a_volume,
+        CommandTargets.reserve_a_volume,
     ),
-    "suspend": Row(CLUSTER, "", lambda world: world.suspended_site() not in (None, "far"), World.add_namespace),
-    "resume": Row(CLUSTER, "", lambda world: world.suspended_site() is None, World.add_namespace),
+    "suspend": Row(
+        CLUSTER, "", lambda world: world.suspended_site() not in (None, "far"), CommandTargets.add_namespace
+    ),
+    "resume": Row(CLUSTER, "", lambda world: world.suspended_site() is None, CommandTargets.add_namespace),
     "grant": Row(CLUSTER, "", code=66),
     "doctor": Row(CLUSTER, "PROBLEM", code=1),
     "support-bundle": Row(f"bundle.tgz {CLUSTER}", "bundle.tgz", lambda world: tarfile.is_tarfile("bundle.tgz")),
@@ -195,8 +199,10 @@ ROWS = {
     "bank list": Row("", "{new}"),
     "bank show": Row("{new}", "contentHash"),
     "bank stats": Row("", SITE),
-    "bank check": Row("", "2 damaged", lambda world: bank_on(world.store).damaged_backups(), World.lose_the_chunks, 1),
-    "bank repair": Row("--run", "repaired", World.has_the_copy, World.lose_a_copy),
+    "bank check": Row(
+        "", "2 damaged", lambda world: bank_on(world.store).damaged_backups(), CommandTargets.lose_the_chunks, 1
+    ),
+    "bank repair": Row("--run", "repaired", CommandTargets.has_the_copy, CommandTargets.lose_a_copy),
     "bank history": Row("", "", before=lambda world: world.s3.rules.append(lambda request: DENIED), code=66),
     "bank import": Row("image --name web", "web", lambda world: len(world.backups()) == 3),
     "bank export": Row("{new} -", DATA.decode()),
@@ -204,14 +210,14 @@ ROWS = {
     "bank copy": Row(
         "{new} --to other.yaml --create", "{new}", lambda world: world.stored(f"other/sites/{SITE}/seals/")
     ),
-    "bank delete": Row("{old} --yes", "{old}", World.has_only_the_new_backup),
-    "bank prune": Row("--keep-last 1 --adopt --yes", "{old}", World.has_only_the_new_backup),
-    "bank gc": Row("--run", "deleted", lambda world: not world.stored("/chunks/{old}"), World.leave_garbage),
+    "bank delete": Row("{old} --yes", "{old}", CommandTargets.has_only_the_new_backup),
+    "bank prune": Row("--keep-last 1 --adopt --yes", "{old}", CommandTargets.has_only_the_new_backup),
+    "bank gc": Row("--run", "deleted", lambda world: not world.stored("/chunks/{old}"), CommandTargets.leave_garbage),
     "bank lock": Row("--run -o json", '"version"'),
-    "bank key list": Row("", "{a}", before=World.add_keys),
+    "bank key list": Row("", "{a}", before=CommandTargets.add_keys),
     "bank key generate": Row("new.key", "created", lambda world: Path("new.key").read_bytes()),
-    "bank key add": Row("c.key", "{c}", lambda world: world.has_keys("abc"), World.add_keys),
-    "bank key remove": Row("{a}", "{a}", lambda world: world.has_keys("b"), World.add_keys),
+    "bank key add": Row("c.key", "{c}", lambda world: world.has_keys("abc"), CommandTargets.add_keys),
+    "bank key remove": Row("{a}", "{a}", lambda world: world.has_keys("b"), CommandTargets.add_keys),
     "bank policy": Row("", "s3:GetObject"),
     "bank verify-store": Row("", "readAfterWrite"),
     "completion": Row("bash", "complete"),

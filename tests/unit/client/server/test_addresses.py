@@ -17,7 +17,7 @@ from tests.unit.openstack.cloud import Answer
 pytestmark = pytest.mark.filterwarnings("ignore::openstack.warnings.RemovedInSDK50Warning")
 
 
-class Site:
+class ProjectWithNetworks:
     def __init__(self, nova, connection):
         self.nova = nova
         self.neutron = nova.neutron
@@ -63,7 +63,7 @@ def site():
     with RestoringCloud([]) as cloud:
         nova = ComputeApi(cloud)
         with open_connection(nova.access) as connection:
-            yield Site(nova, connection)
+            yield ProjectWithNetworks(nova, connection)
 
 
 @pytest.mark.parametrize("stored", [{}, {"fixed_addresses": None}])

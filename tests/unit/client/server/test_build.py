@@ -30,7 +30,7 @@ def wiring(text):
     return found
 
 
-class Site:
+class ProjectWithServer:
     def __init__(self, nova, connection):
         self.nova = nova
         self.neutron = nova.neutron
@@ -107,7 +107,7 @@ def site():
     with RestoringCloud([]) as cloud:
         nova = ComputeApi(cloud)
         with open_connection(nova.access) as connection:
-            yield Site(nova, connection)
+            yield ProjectWithServer(nova, connection)
 
 
 BY_NOVA = ["", "wan:web,db", "wan:web lan:web", "wan:default open", "shared-open"]

@@ -32,7 +32,7 @@ KEY = Key(BACKUP_BANK, "team", "main", "uid-1")
 OTHER_VOLUME = VolumeId("21111111-2222-4333-8444-555555555555")
 
 
-class House:
+class SyncedBank:
     """One BackupBank, the bank behind it and the objects beside it."""
 
     def __init__(self, key: Key = KEY, api: KubeObjects | None = None, **catalog: Any) -> None:
@@ -98,7 +98,7 @@ def wanted(*numbers: int, bank: str = "main") -> set[str]:
 
 
 def test_the_newest_are_mirrored_and_a_second_sync_reads_nothing() -> None:
-    house = House(maxEntries=3)
+    house = SyncedBank(maxEntries=3)
     for number in range(5):
         seal_one(house.store, numbered(number))
     assert house.sync() == {"observedGeneration": 1, "backups": 5, "volumes": 1, "recoveryPoints": 3, "leftOut": 2}
@@ -117,9 +117,9 @@ def test_the_newest_are_mirrored_and_a_second_sync_reads_nothing() -> None:
     assert [verb for verb, _ in house.api.requests] == ["LIST"]
 
 
-def with_a_quiet_volume(**catalog: Any) -> House:
+def with_a_quiet_volume(**catalog: Any) -> SyncedBank:
     """The backups 1 to 3 are of a volume that has had none since."""
-    house = House(**catalog)
+    house = SyncedBank(**catalog)
     for number in range(1, 10):
         seal_one(house.store, numbered(number, volume_id=OTHER_VOLUME if number <= 3 else VOLUME))
     return house
@@ -150,7 +150,7 @@ def test_the_status_counts_the_volumes_that_are_not_shown(catalog: dict[str, Any
 
 
 def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() -> None:
-    house = House()
+    house = SyncedBank()
     for number in (1, 2, 3):
         seal_one(house.store, numbered(number))
     house.sync()
@@ -163,8 +163,8 @@ def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() 
 
 def test_two_bank_objects_over_one_bank_have_their_own() -> None:
     api = KubeObjects()
-    one = House(api=api)
-    two = House(Key(BACKUP_BANK, "team", "second", "uid-2"), api)
+    one = SyncedBank(api=api)
+    two = SyncedBank(Key(BACKUP_BANK, "team", "second", "uid-2"), api)
     two.store = one.store
     seal_one(one.store, numbered(1))
     for house in (one, two, one, two):
@@ -178,7 +178,7 @@ def test_two_bank_objects_over_one_bank_have_their_own() -> None:
 
 
 def test_what_is_not_ours_is_never_touched() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     seal_one(house.store, numbered(2))
     labels = {"cinderbank.io/bank": "main"}
@@ -198,7 +198,7 @@ def test_what_is_not_ours_is_never_touched() -> None:
 
 
 def test_one_that_names_another_backup_is_made_anew() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     house.sync()
     name = point_name("main", numbered(1))
@@ -209,7 +209,7 @@ def test_one_that_names_another_backup_is_made_anew() -> None:
 
 def test_one_without_a_status_gets_it() -> None:
     """Killed between the two requests that make it."""
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     house.sync()
     name = point_name("main", numbered(1))
@@ -219,7 +219,7 @@ def test_one_without_a_status_gets_it() -> None:
 
 
 def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
-    house = House()
+    house = SyncedBank()
     count = 2 * MAX_SLICE_BACKUPS + 10
     for number in range(count):
         seal_one(house.store, numbered(number))
@@ -235,7 +235,7 @@ def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
 
 
 def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
-    house = House(maxEntries=250)
+    house = SyncedBank(maxEntries=250)
     sealed = CommitRecord("OK", f"sha256:{'0' * 64}", 4096, 0).dump()
     for number in range(9_750):
         house.store.put(layout.commit_record(SITE, numbered_id(number), VOLUME), sealed)
@@ -253,7 +253,7 @@ def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
 
 def test_one_id_at_two_sites_and_of_two_volumes_hides_nothing() -> None:
     """Ids are random: only a copied or a hostile bank has one twice."""
-    house = House()
+    house = SyncedBank()
     honest = numbered(1, "site-m")
     copies = [numbered(1, "site-a"), numbered(1, "site-m", OTHER_VOLUME), numbered(1, "site-z")]
     seal_one(house.store, honest)
@@ -267,7 +267,7 @@ def test_one_id_at_two_sites_and_of_two_volumes_hides_nothing() -> None:
 
 
 def test_a_slow_bank_ends_its_slice_early_and_goes_on() -> None:
-    house = House()
+    house = SyncedBank()
     for number in range(5):
         seal_one(house.store, numbered(number))
     house.store.before_request = lambda count, verb, key: house.clock.advance(30 if verb == "GET" else 0)
@@ -277,7 +277,7 @@ def test_a_slow_bank_ends_its_slice_early_and_goes_on() -> None:
 
 
 def test_tags_choose_and_what_they_leave_out_is_read_once() -> None:
-    house = House(maxEntries=2, selector={"tags": {"app": "db"}})
+    house = SyncedBank(maxEntries=2, selector={"tags": {"app": "db"}})
     for number in range(9):
         tags = {"app": "db" if number % 3 == 0 else "web", "other": "x"}
         seal_one(house.store, numbered(number), tags=tags)
@@ -296,7 +296,7 @@ def test_tags_choose_and_what_they_leave_out_is_read_once() -> None:
 
 def test_more_to_pass_over_than_is_remembered_ends_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MAX_SKIPPED", 5)
-    house = House(selector={"tags": {"app": "db"}})
+    house = SyncedBank(selector={"tags": {"app": "db"}})
     for number in range(MAX_SLICE_BACKUPS + 20):
         seal_one(house.store, numbered(number), tags={"app": "web" if number else "db"})
     told = house.sync()
@@ -307,7 +307,7 @@ def test_more_to_pass_over_than_is_remembered_ends_all_the_same(monkeypatch: pyt
 
 
 def test_a_void_seal_makes_room_for_an_older_backup() -> None:
-    house = House(maxEntries=2)
+    house = SyncedBank(maxEntries=2)
     seal_one(house.store, numbered(1))
     seal_one(house.store, numbered(2))
     void = CommitRecord("VOID", f"sha256:{'0' * 64}", 0, 0).dump()
@@ -318,7 +318,7 @@ def test_a_void_seal_makes_room_for_an_older_backup() -> None:
 
 
 def test_what_can_not_be_read_is_told_and_read_again_until_it_can() -> None:
-    house = House()
+    house = SyncedBank()
     for number in range(60):
         seal_body(house.store, numbered(number), b"{")
     seal_one(house.store, numbered(100))
@@ -339,7 +339,7 @@ def test_what_can_not_be_read_is_told_and_read_again_until_it_can() -> None:
 
 
 def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
-    house = House()
+    house = SyncedBank()
     for number in range(80):
         seal_body(house.store, numbered(number), b"{")
     house.sync()
@@ -356,7 +356,7 @@ def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
 
 
 def test_damage_that_a_check_found_and_that_was_mended() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     house.sync()
     ready = house.api.objects[point_name("main", numbered(1))]["status"]["conditions"][0]
@@ -374,7 +374,7 @@ def test_damage_that_a_check_found_and_that_was_mended() -> None:
 
 
 def test_an_outage_is_told_once_and_changes_nothing() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     house.sync()
     for _ in range(2):
@@ -390,7 +390,7 @@ def test_an_outage_is_told_once_and_changes_nothing() -> None:
 
 
 def test_a_bug_of_ours_is_an_outage_of_the_catalogue_only() -> None:
-    house = House()
+    house = SyncedBank()
     house.store.fail_next("LIST", ZeroDivisionError())
     house.run()
     assert house.told()["reason"] == "CatalogFailed"
@@ -398,7 +398,7 @@ def test_a_bug_of_ours_is_an_outage_of_the_catalogue_only() -> None:
 
 
 def test_when_it_is_due() -> None:
-    house = House(interval="5m")
+    house = SyncedBank(interval="5m")
     assert house.due() == 0.0
     house.sync()
     assert house.due() == pytest.approx(300, abs=1)
@@ -409,7 +409,7 @@ def test_when_it_is_due() -> None:
 
 
 def test_a_finalizer_of_somebody_elses_leaves_nothing_pending() -> None:
-    house = House(maxEntries=1)
+    house = SyncedBank(maxEntries=1)
     for number in (1, 2):
         seal_one(house.store, numbered(number))
         house.sync()
@@ -428,7 +428,7 @@ def test_a_finalizer_of_somebody_elses_leaves_nothing_pending() -> None:
 
 
 def test_a_bank_that_is_too_slow_to_list_gives_the_turn_back() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     house.store.after_request = lambda count, verb, key: house.clock.advance(20 if verb == "LIST" else 0)
     assert house.run() == pytest.approx(60 - 40, abs=1)
@@ -440,7 +440,7 @@ def test_a_bank_that_is_too_slow_to_list_gives_the_turn_back() -> None:
 
 
 def test_unreadable_ones_are_tried_again_as_long_as_the_slice_lasts() -> None:
-    house = House()
+    house = SyncedBank()
     for number in range(5):
         seal_body(house.store, numbered(number), b"{")
     house.sync()
@@ -454,7 +454,7 @@ def test_unreadable_ones_are_tried_again_as_long_as_the_slice_lasts() -> None:
 
 
 def test_one_slice_at_once() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     second: list[float | None] = []
 
@@ -469,7 +469,7 @@ def test_one_slice_at_once() -> None:
 
 
 def test_a_slow_store_delays_no_other_namespace() -> None:
-    house = House()
+    house = SyncedBank()
     second: list[float | None] = []
 
     def nested(count: int, verb: str, key: str) -> None:
@@ -483,7 +483,7 @@ def test_a_slow_store_delays_no_other_namespace() -> None:
 
 
 def test_a_bank_that_goes_is_forgotten() -> None:
-    house = House(selector={"tags": {"app": "db"}})
+    house = SyncedBank(selector={"tags": {"app": "db"}})
     seal_one(house.store, numbered(1), tags={})
     house.sync()
     house.catalogue.forget(KEY)
@@ -494,7 +494,7 @@ def test_a_bank_that_goes_is_forgotten() -> None:
 
 @pytest.mark.parametrize("field", ["uid", "resourceVersion"])
 def test_an_object_that_changes_meanwhile_is_left_to_the_next_sync(field: str) -> None:
-    house = House()
+    house = SyncedBank()
     seal_body(house.store, numbered(1), b"{")
     house.sync()
     seal_one(house.store, numbered(1))
@@ -507,7 +507,7 @@ def test_an_object_that_changes_meanwhile_is_left_to_the_next_sync(field: str) -
 
 
 def test_one_that_the_api_server_refuses_does_not_stop_the_others() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
     seal_one(house.store, numbered(2), volume_name="poison")
     real = house.api.apply
@@ -525,7 +525,7 @@ def test_one_that_the_api_server_refuses_does_not_stop_the_others() -> None:
 
 
 def test_refusals_of_the_api_server_are_told() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
 
     def refuse(*arguments: object) -> Any:
@@ -537,7 +537,7 @@ def test_refusals_of_the_api_server_are_told() -> None:
 
 
 def test_a_list_whose_beginning_the_api_server_has_forgotten_is_begun_again() -> None:
-    house = House()
+    house = SyncedBank()
     seal_one(house.store, numbered(1))
 
     def expired(*arguments: object) -> Any:
@@ -550,7 +550,7 @@ def test_a_list_whose_beginning_the_api_server_has_forgotten_is_begun_again() ->
 
 
 def test_a_lost_race_for_the_status_of_the_bank_is_raised() -> None:
-    house = House()
+    house = SyncedBank()
 
     def lose(raw: Any, status: Any) -> None:
         raise Conflict("changed meanwhile")

@@ -21,7 +21,7 @@ HALF = CheckProgress(50.0, 1, ok=1, chunks=10, chunks_read=5, bytes_read=4096)
 LOST = DamagedBackup(BACKUP, SITE, VOLUME, "damaged", "1 chunks are missing", 4096, ((0, 4095),))
 
 
-class Stage:
+class CheckedBank:
     def __init__(self, **spec: Any) -> None:
         self.clock = FakeClock()
         self.context = FakeCheckContext(clock=self.clock)
@@ -45,7 +45,7 @@ class Stage:
 
 
 def test_a_check_from_its_beginning_to_its_good_end() -> None:
-    stage = Stage(level="Sample", samplePercent=5, backupID=BACKUP)
+    stage = CheckedBank(level="Sample", samplePercent=5, backupID=BACKUP)
     assert stage.run() is not None
     assert stage.context.door.started == [
         CheckRequest("sample", BACKUP, 5, seed_from_uid("uid-1"), requires_backups=True)
@@ -65,7 +65,7 @@ def test_a_check_from_its_beginning_to_its_good_end() -> None:
 
 
 def test_what_has_ended_is_never_done_again() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     stage.context.door.facts = CheckEnded(CheckProgress(100.0, 1, ok=1))
     stage.run()
@@ -79,7 +79,7 @@ def test_what_has_ended_is_never_done_again() -> None:
 
 
 def test_damage_is_told_with_its_ranges() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     stage.context.door.facts = JobRunning(replace(HALF, examples=(LOST,)))
     stage.run()
@@ -95,7 +95,7 @@ def test_damage_is_told_with_its_ranges() -> None:
 
 
 def test_what_could_not_be_judged_is_no_clean_bill() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     stage.context.door.facts = CheckEnded(CheckProgress(100.0, 2, ok=1, unchecked=1))
     stage.run()
@@ -103,7 +103,7 @@ def test_what_could_not_be_judged_is_no_clean_bill() -> None:
 
 
 def test_a_line_that_does_not_fit_the_schema_is_left_out() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     forged = DamagedBackup("../x", SITE, VOLUME, "damaged", "p" * 9999, -5, ())
     long = DamagedBackup(BACKUP, SITE, VOLUME, "strange", "p" * 9999, -5, ((0, 1),) * 50)
@@ -116,7 +116,7 @@ def test_a_line_that_does_not_fit_the_schema_is_left_out() -> None:
 
 
 def test_a_restart_of_the_operator_begins_it_again_with_the_same_seed() -> None:
-    stage = Stage(level="Sample", samplePercent=5)
+    stage = CheckedBank(level="Sample", samplePercent=5)
     stage.run()
     first = stage.status.started_time
     stage.context.door.facts = JobAbsent()
@@ -128,7 +128,7 @@ def test_a_restart_of_the_operator_begins_it_again_with_the_same_seed() -> None:
 
 
 def test_an_outage_is_tried_again_with_growing_pauses() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     pauses = []
     for _ in range(9):
@@ -151,7 +151,7 @@ def test_an_outage_is_tried_again_with_growing_pauses() -> None:
 
 
 def test_what_trying_again_does_not_mend_fails() -> None:
-    stage = Stage(backupID=BACKUP)
+    stage = CheckedBank(backupID=BACKUP)
     stage.run()
     stage.context.door.facts = JobFailed("BackupNotFound", "no such backup", False)
     assert stage.run() is None
@@ -161,7 +161,7 @@ def test_what_trying_again_does_not_mend_fails() -> None:
 
 
 def test_a_bank_that_is_not_ready_and_a_slot_that_is_taken_are_waited_for() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.context.missing = InvalidSpec("no bank", reason="BankNotFound")
     assert stage.run() == 60.0
     assert stage.status.phase == "Pending"
@@ -176,7 +176,7 @@ def test_a_bank_that_is_not_ready_and_a_slot_that_is_taken_are_waited_for() -> N
 
 
 def test_a_deleted_one_ends_its_process() -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.run()
     stage.raw["metadata"]["deletionTimestamp"] = "2026-11-22T20:00:00Z"
     assert stage.run() is None
@@ -185,7 +185,7 @@ def test_a_deleted_one_ends_its_process() -> None:
 
 @pytest.mark.parametrize("status", [{"phase": "Sleeping"}, {"seed": "x"}])
 def test_a_status_that_can_not_be_read_is_not_taken_for_a_new_object(status: Raw) -> None:
-    stage = Stage()
+    stage = CheckedBank()
     stage.raw["status"] = status
     with pytest.raises(InvalidSpec):
         stage.run()

@@ -49,7 +49,7 @@ READY = {
 AWAY = Unavailable("no answer", reason="BankUnavailable")
 
 
-class House:
+class CopyingBank:
     """Site A with bank `main`, whose backups go to bank `far`; its transfers end when `finish` is called."""
 
     def __init__(self, *backups: BackupId) -> None:
@@ -170,7 +170,7 @@ class House:
 
 
 def test_every_backup_gets_a_copy_the_newest_first_one_at_a_time() -> None:
-    house = House(OLD, MIDDLE, NEW)
+    house = CopyingBank(OLD, MIDDLE, NEW)
     house.run()
     house.run()
     assert [each.backup_id for each in house.started] == [NEW]
@@ -187,7 +187,7 @@ def test_every_backup_gets_a_copy_the_newest_first_one_at_a_time() -> None:
 
 
 def test_a_new_backup_is_found_within_minutes() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     house.back_up(NEW)
     seconds = house.run()
@@ -198,7 +198,7 @@ def test_a_new_backup_is_found_within_minutes() -> None:
 
 
 def test_only_what_our_site_wrote_is_copied() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     back_up(house.banks.source, CONTENT, backup_id=NEW, site="site-b")
     house.settle()
     assert [each.backup_id for each in house.started] == [OLD]
@@ -206,7 +206,7 @@ def test_only_what_our_site_wrote_is_copied() -> None:
 
 
 def test_a_restart_in_the_middle_goes_on() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.run()
     house.restart()
     house.settle()
@@ -216,7 +216,7 @@ def test_a_restart_in_the_middle_goes_on() -> None:
 
 def test_a_copy_that_outlives_its_operator_is_not_made_twice() -> None:
     """As a Kubernetes Job does."""
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.run()
     house.restart()
     house.facts = JobRunning(None, house.clock.now())
@@ -228,7 +228,7 @@ def test_a_copy_that_outlives_its_operator_is_not_made_twice() -> None:
 
 
 def test_a_hanging_copy_of_an_earlier_operator_is_ended() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.restart()
     house.facts = JobRunning(None, house.clock.now())
@@ -239,7 +239,7 @@ def test_a_hanging_copy_of_an_earlier_operator_is_ended() -> None:
 
 
 def test_a_copy_of_an_earlier_operator_ends_with_copy_to() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.restart()
     house.facts = JobRunning(None, house.clock.now())
@@ -249,7 +249,7 @@ def test_a_copy_of_an_earlier_operator_ends_with_copy_to() -> None:
 
 
 def test_a_bank_that_is_read_only_here_is_copied_too() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.source_options = {"read_only": True}
     house.settle()
     assert house.copies() == {OLD}
@@ -259,7 +259,7 @@ def test_a_bank_that_is_read_only_here_is_copied_too() -> None:
 
 
 def test_a_target_that_is_away_is_tried_ever_more_slowly_and_told_once() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     pauses = []
     for _ in range(3):
         house.banks.target.fail_next("LIST", AWAY)
@@ -274,7 +274,7 @@ def test_a_target_that_is_away_is_tried_ever_more_slowly_and_told_once() -> None
 
 
 def test_a_transfer_that_fails_by_itself_pauses_all_copies() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.run()
     house.facts = JobFailed("StoreFull", "no room", retryable=True)
     seconds = house.run()
@@ -284,7 +284,7 @@ def test_a_transfer_that_fails_by_itself_pauses_all_copies() -> None:
 
 
 def test_one_that_a_person_must_mend_holds_up_no_other() -> None:
-    house = House(OLD, MIDDLE, NEW)
+    house = CopyingBank(OLD, MIDDLE, NEW)
     house.run()
     house.facts = JobFailed("DataCorrupt", "a chunk is damaged", retryable=False)
     house.settle()
@@ -297,7 +297,7 @@ def test_one_that_a_person_must_mend_holds_up_no_other() -> None:
 
 
 def test_one_that_was_deleted_meanwhile_is_no_failure() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.delete(OLD)
     house.facts = JobFailed("BackupNotFound", "it was deleted", retryable=False)
@@ -307,7 +307,7 @@ def test_one_that_was_deleted_meanwhile_is_no_failure() -> None:
 
 
 def test_one_that_moves_nothing_is_ended_and_begun_anew() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.facts = JobRunning(None, house.clock.now())
     house.run()
@@ -321,7 +321,7 @@ def test_one_that_moves_nothing_is_ended_and_begun_anew() -> None:
 
 
 def test_a_bank_that_comes_later_is_used_at_once() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.refusal = InvalidSpec("not there", reason="BankNotFound")
     assert house.run() == 60
     assert house.copied() == ("False", "BankNotFound")
@@ -332,7 +332,7 @@ def test_a_bank_that_comes_later_is_used_at_once() -> None:
 
 
 def test_a_bank_that_is_not_ready_has_no_copies_made() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.raw["status"]["conditions"] = [{**READY, "status": "False", "reason": "BankUnavailable"}]
     assert house.run() is None
     assert "copies" not in house.raw["status"]
@@ -343,7 +343,7 @@ def test_a_bank_that_is_not_ready_has_no_copies_made() -> None:
 
 @pytest.mark.parametrize("how", ["void", "deleted"])
 def test_a_copy_that_the_other_bank_has_ended_is_made_anew_under_another_id(how: str) -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     if how == "void":
         house.banks.bank_b().open()
         house.banks.target.put(layout.commit_record(SITE, OLD, VOLUME), VOID_RECORD.dump())
@@ -364,7 +364,7 @@ def test_a_copy_that_the_other_bank_has_ended_is_made_anew_under_another_id(how:
 
 
 def test_a_dead_session_of_the_first_bank_is_no_backup() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.banks.source.put(layout.commit_record(SITE, NEW, VOLUME), VOID_RECORD.dump())
     house.settle()
     assert house.copies() == {OLD}
@@ -375,7 +375,7 @@ def test_a_dead_session_of_the_first_bank_is_no_backup() -> None:
 
 
 def test_a_copy_goes_a_week_after_its_backup_was_deleted() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.settle()
     house.delete(OLD)
     house.pass_time(KEPT_AFTER_DELETION - timedelta(minutes=1))
@@ -387,7 +387,7 @@ def test_a_copy_goes_a_week_after_its_backup_was_deleted() -> None:
 
 
 def test_a_copy_stays_until_newer_backups_of_its_volume_are_copied() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     house.back_up(NEW)
     house.delete(OLD)
@@ -405,7 +405,7 @@ def test_a_copy_stays_until_newer_backups_of_its_volume_are_copied() -> None:
 
 @pytest.mark.parametrize("left", ["nothing", "an empty bank", "a discarded session", "a damaged tomb"])
 def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     header = house.banks.source.objects["bank.json"]
     house.banks.source.objects.clear()
@@ -422,7 +422,7 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
 
 @pytest.mark.parametrize("left", ["a tomb without a cause", "a VOID seal", "a VOID and a second seal"])
 def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lost_seal(left: str) -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     store, seal = house.banks.source, layout.commit_record(SITE, OLD, VOLUME)
     if left != "a VOID and a second seal":
@@ -440,7 +440,7 @@ def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lo
 
 
 def test_a_bank_that_can_not_delete_still_gets_copies() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     house.delete(OLD)
     house.pass_time(KEPT_AFTER_DELETION * 2)
@@ -457,7 +457,7 @@ def test_a_bank_that_can_not_delete_still_gets_copies() -> None:
 
 
 def test_without_copy_to_nothing_is_told_and_copies_stay() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.run()
     house.finish()
     house.run()
@@ -469,7 +469,7 @@ def test_without_copy_to_nothing_is_told_and_copies_stay() -> None:
 
 
 def test_another_target_begins_anew() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     house.banks.target.objects.clear()
     house.raw["spec"]["copyTo"] = {"name": "vault"}
@@ -482,7 +482,7 @@ def test_another_target_begins_anew() -> None:
 
 
 def test_plain_copies_are_made_only_if_allowed() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.raw["spec"]["copyTo"]["plainCopy"] = "Allowed"
     house.run()
@@ -490,7 +490,7 @@ def test_plain_copies_are_made_only_if_allowed() -> None:
 
 
 def test_in_a_bank_with_a_key_a_plain_backup_is_no_copy() -> None:
-    house = House(OLD, NEW)
+    house = CopyingBank(OLD, NEW)
     house.settle()
     house.banks.target_keks = [KeyEncryptionKey(os.urandom(32))]
     later = BackupId(f"{NEW[:-1]}D")
@@ -507,7 +507,7 @@ def test_in_a_bank_with_a_key_a_plain_backup_is_no_copy() -> None:
 
 
 def test_copies_into_the_same_bank_are_refused() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.banks.target = house.banks.source
     house.run()
     assert house.copied() == ("False", "CopyToItself")
@@ -515,7 +515,7 @@ def test_copies_into_the_same_bank_are_refused() -> None:
 
 
 def test_the_lag_is_known_for_the_metric() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     assert summarize(house.raw).uncopied_since is None
     house.run()
     since = summarize(house.raw).uncopied_since
@@ -531,7 +531,7 @@ def test_the_lag_is_known_for_the_metric() -> None:
 
 
 def test_a_copy_that_was_found_damaged_is_made_again() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.settle()
     del house.banks.target.objects[min(key for key in house.banks.target.objects if "/chunks/" in key)]
     Checker(house.banks.bank_b(), CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
@@ -542,7 +542,7 @@ def test_a_copy_that_was_found_damaged_is_made_again() -> None:
 
 
 def test_the_status_says_why_the_pod_of_a_copy_does_not_start() -> None:
-    house = House(OLD)
+    house = CopyingBank(OLD)
     house.run()
     house.facts = JobRunning(None, waiting="exceeded quota")
     house.run()

@@ -12,12 +12,12 @@ from tests.tables import for_each_row
 from tests.unit.bank.catalog.test_divergence import AT_B, DIVERGED, LOST, SETTLED, STALE, at
 from tests.unit.bank.catalog.test_search import LATER, volume_of
 from tests.unit.bank.catalog.test_selector import TAGS, B, bank_with, restored
-from tests.unit.controllers.bank.test_catalog_sync import KEY, House
+from tests.unit.controllers.bank.test_catalog_sync import KEY, SyncedBank
 
 NAMESPACE = TAGS[lineage.PVC_NAMESPACE_TAG]
 
 
-class Site(House):
+class BankWithSmallCatalog(SyncedBank):
     """As with a thousand PVCs, its catalog has only the newest backup of each volume."""
 
     def __init__(self, name, volumes, namespace=NAMESPACE):
@@ -42,14 +42,14 @@ class Site(House):
 def test_both_sites_report_the_state_of_each_side(history):
     of_a, of_b, *volumes = DIVERGED[history]
     for name in "ab":
-        [pvc] = Site(name, volumes).diverged().pvcs
+        [pvc] = BankWithSmallCatalog(name, volumes).diverged().pvcs
         assert f"at a {of_a}" in pvc.message and f"at b {of_b}" in pvc.message
 
 
 @pytest.mark.parametrize("history", SETTLED)
 def test_no_site_reports_a_settled_pvc(history):
     _, *volumes = SETTLED[history]
-    assert [Site(name, volumes).diverged() for name in "ab"] == [None, None]
+    assert [BankWithSmallCatalog(name, volumes).diverged() for name in "ab"] == [None, None]
 
 
 def copy_with(tags):
@@ -66,7 +66,7 @@ UNCONCERNED = {
 
 @for_each_row(UNCONCERNED)
 def test_only_a_pvc_of_this_site_and_namespace_is_reported(name, namespace, copy):
-    site = Site(name, [LOST, STALE, copy], namespace)
+    site = BankWithSmallCatalog(name, [LOST, STALE, copy], namespace)
     assert site.diverged() is None
     assert site.manifests_read() == 2, "only those of the catalog"
 
@@ -80,7 +80,7 @@ def test_older_backups_are_read_in_portions_and_only_once(monkeypatch):
         marks = restored(100, original) | {lineage.ORIGIN: original}
         volumes.append(at("a", original, {1 + number: 1, 300 + number: 1}, tags=tags))
         volumes.append(at("b", volume_of(200 + number), {200 + number: 2}, marks, tags=tags))
-    site = Site("a", volumes)
+    site = BankWithSmallCatalog("a", volumes)
     for expected_reads in (50 + 10, 10, 5, 0):
         found = site.diverged()
         assert (found.count, len(found.pvcs), site.manifests_read()) == (25, 20, expected_reads)

@@ -33,7 +33,7 @@ def past(site=SITE, now=NOW):
 
 @pytest.mark.parametrize("lock", [LOCK, None])
 def test_a_recovery_point_has_the_lock_also_if_an_earlier_release_wrote_it(lock):
-    points = test_catalog_sync.House()
+    points = test_catalog_sync.SyncedBank()
     points.store = VersionedMemoryStore()
     back_up(points.store, sample("trs"), lock=lock)
     points.sync()
@@ -52,7 +52,7 @@ def test_a_recovery_point_has_the_lock_also_if_an_earlier_release_wrote_it(lock)
 
 
 def test_copy_to_a_bank_of_the_past_says_why_nothing_is_copied():
-    copies = test_copies.House(test_copies.OLD)
+    copies = test_copies.CopyingBank(test_copies.OLD)
     opened = copies.open_bank
     copies.context.open_bank = lambda at, name: opened(at, name) if name == "main" else SimpleNamespace(bank=past())
     copies.runs.reconcile(test_lost_backups.key_of(copies.raw), copies.raw)
@@ -69,7 +69,7 @@ def test_a_backup_that_is_younger_than_at_is_not_lost(house, at, shown):  # noqa
 
 
 def test_a_policy_with_a_bank_of_the_past_finds_nothing_lost_and_deletes_nothing():
-    policies = test_reconciler.House(retention={"keepLast": 3})
+    policies = test_reconciler.PolicyOperator(retention={"keepLast": 3})
     policies.days(3)
     kept, bank = test_reconciler.remaining(policies), past("a", policies.clock.now())
     # It has the newest backups, so nothing else would stop retention.

@@ -27,7 +27,7 @@ BANK, PATH = object_path(BACKUP_BANK, "team", "main"), object_path(VOLUME_BACKUP
 READY, INTERVAL = ("True", "Committed"), parse_duration("10m", "")
 
 
-class House:
+class BankWithOneBackup:
     """A bank with one backup and its VolumeBackup `db`. The catalogue leaves every backup out."""
 
     def __init__(self, api, server, context):
@@ -85,7 +85,7 @@ class House:
 def house(cluster, store, tmp_path):  # noqa: F811
     settings = Settings(namespaces=("team",), listen_port=0, listen_address="127.0.0.1")
     operator = Operator(settings, cluster, tmp_path, threading.Event())
-    yield House(cluster, store, operator._context)
+    yield BankWithOneBackup(cluster, store, operator._context)
     operator._probes._server.server_close()
 
 

@@ -45,7 +45,7 @@ class FakeCollections:
         self.facts = JobAbsent()
 
 
-class House:
+class MaintainedBank:
     def __init__(self, **maintenance: object) -> None:
         self.collections = FakeCollections()
         self.clock = FakeClock()
@@ -91,7 +91,7 @@ def spec(maintenance: dict[str, object], access: str = "ReadWrite") -> BackupBan
 
 
 def test_a_new_bank_is_collected_and_then_once_in_an_interval() -> None:
-    house = House(interval="6h", maxDeletePercent=30)
+    house = MaintainedBank(interval="6h", maxDeletePercent=30)
     house.run()
     assert house.collections.started == [GcRequest(30)]
     house.run()
@@ -108,7 +108,7 @@ def test_a_new_bank_is_collected_and_then_once_in_an_interval() -> None:
 
 
 def test_a_refusal_is_told_once_and_tried_again_within_the_hour() -> None:
-    house = House()
+    house = MaintainedBank()
     for _ in range(2):
         house.run()
         house.collections.facts = REFUSED
@@ -122,7 +122,7 @@ def test_a_refusal_is_told_once_and_tried_again_within_the_hour() -> None:
 
 
 def test_a_run_that_left_something_goes_on_within_the_hour() -> None:
-    house = House()
+    house = MaintainedBank()
     house.run()
     house.collections.facts = GcEnded(1, 1, 0, complete=False)
     house.run()
@@ -130,7 +130,7 @@ def test_a_run_that_left_something_goes_on_within_the_hour() -> None:
 
 
 def test_volumes_that_keep_their_space_are_told_once_with_the_way_out() -> None:
-    house = House()
+    house = MaintainedBank()
     for _ in range(2):
         house.run()
         house.collections.facts = GcEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")
@@ -143,7 +143,7 @@ def test_volumes_that_keep_their_space_are_told_once_with_the_way_out() -> None:
 
 @pytest.mark.parametrize("wish", [{"suspend": True}, None])
 def test_nothing_runs_when_it_is_suspended_or_the_bank_is_read_only(wish: Any) -> None:
-    house = House()
+    house = MaintainedBank()
     house.spec = spec({}, "ReadOnly") if wish is None else spec(wish)
     house.status.clear()
     assert house.run() is None
@@ -151,7 +151,7 @@ def test_nothing_runs_when_it_is_suspended_or_the_bank_is_read_only(wish: Any) -
 
 
 def test_a_bank_waits_for_its_turn() -> None:
-    house = House()
+    house = MaintainedBank()
     house.collections.error = Unavailable("another", reason="NoCollectionSlot")
     assert house.run() == 60.0
     house.collections.error = Unavailable("no process", reason="Unavailable")
@@ -160,7 +160,7 @@ def test_a_bank_waits_for_its_turn() -> None:
 
 
 def test_a_bank_is_checked_once_in_an_interval_and_first_after_one() -> None:
-    house = House(check={"interval": "12h", "level": "Sample", "samplePercent": 10})
+    house = MaintainedBank(check={"interval": "12h", "level": "Sample", "samplePercent": 10})
     house.status.clear()
     house.run()
     assert house.checks == [], "a new bank has nothing to check"
@@ -174,7 +174,7 @@ def test_a_bank_is_checked_once_in_an_interval_and_first_after_one() -> None:
 
 
 def test_a_shorter_interval_of_checks_holds_at_once() -> None:
-    house = House()
+    house = MaintainedBank()
     house.run()
     house.spec = spec({"check": {"interval": "1h"}})
     house.run()
@@ -214,7 +214,7 @@ def test_a_check_that_is_at_work_is_not_overtaken() -> None:
 
 
 def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
-    house = House()
+    house = MaintainedBank()
     house.collections.facts = JobRunning(None, waiting="exceeded quota")
     house.run()
     assert re.search(r"not started.*exceeded quota", house.status["maintenance"]["refusedMessage"])
@@ -224,7 +224,7 @@ def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
 
 
 def test_the_status_says_why_the_job_of_a_collection_is_refused() -> None:
-    house = House()
+    house = MaintainedBank()
     house.collections.error = Unavailable("exceeded quota: count/jobs.batch", reason="JobRefused")
     with pytest.raises(Unavailable):
         house.run()

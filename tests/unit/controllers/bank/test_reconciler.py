@@ -31,7 +31,7 @@ KEY_ONE = "01a285729e6ceb1c402796f5449db462"
 
 
 @dataclass
-class House:
+class ValidatedBank:
     """A BackupBank that is never collected, and the bank that its looks find."""
 
     found: BankValidation | CinderbankError = FOUND
@@ -98,7 +98,7 @@ class House:
 
 
 def test_what_is_in_the_bank_is_told_of_all_sites_and_of_ours() -> None:
-    house = House()
+    house = ValidatedBank()
     status = house.run()
     assert status["counts"] == {
         "backups": 2,
@@ -116,7 +116,7 @@ def test_a_store_is_tried_once_for_each_spec_and_after_trouble() -> None:
     able = StoreCapabilities(True, True, True, False)
     good = replace(FOUND, capabilities=able)
     full = replace(good, full="PUT of x: the store is full")
-    house = House()
+    house = ValidatedBank()
     for found, generation, proven in (
         (good, 1, None),
         (good, 1, able),
@@ -133,7 +133,7 @@ def test_a_store_is_tried_once_for_each_spec_and_after_trouble() -> None:
 
 
 def test_a_full_store_is_told_and_its_id_is_known_at_the_first_look() -> None:
-    house = House(replace(FOUND, full="PUT of x: the store is full; delete backups"))
+    house = ValidatedBank(replace(FOUND, full="PUT of x: the store is full; delete backups"))
     status = house.run()
     ready = house.condition("Ready")
     assert ready is not None
@@ -147,7 +147,7 @@ def test_a_full_store_is_told_and_its_id_is_known_at_the_first_look() -> None:
 
 
 def test_figures_that_are_not_there_yet_stay_as_they_were() -> None:
-    house = House()
+    house = ValidatedBank()
     house.run()
     house.found = replace(FOUND, counts=BackupCount(5, None, BackupId(BACKUP)))
     counts = house.run()["counts"]
@@ -158,7 +158,7 @@ def test_figures_that_are_not_there_yet_stay_as_they_were() -> None:
 
 
 def test_a_site_name_that_two_have_is_told_once_and_outlives_an_outage() -> None:
-    house = House()
+    house = ValidatedBank()
     house.run()
     assert house.condition("SiteShared") is None
     two = replace(FOUND, others=OtherWriters((OTHER,), (OTHER,)))
@@ -200,7 +200,7 @@ def test_we_sign_as_our_cluster_or_as_the_backup_bank(answers: list[Any], signed
                 raise answer
             return answer
 
-    house = House()
+    house = ValidatedBank()
     checks = BankReconciler(house.context(api=Api()))
     for _ in range(2):
         house.run(checks)
@@ -222,7 +222,7 @@ class ForEver(CatalogSync):
 
 
 def test_a_look_keeps_what_is_told_of_copies() -> None:
-    house = House()
+    house = ValidatedBank()
     copied = {"type": "Copied", "status": "True", "reason": "Copied", "message": ""}
     copied["lastTransitionTime"] = "2026-11-22T12:00:00Z"
     told = {"bank": "far", "missing": 0}
@@ -234,7 +234,7 @@ def test_a_look_keeps_what_is_told_of_copies() -> None:
 
 def test_a_full_store_is_maintained() -> None:
     """That is what makes room."""
-    house, taken = House(replace(FOUND, full="the store is full")), list[str]()
+    house, taken = ValidatedBank(replace(FOUND, full="the store is full")), list[str]()
     house.run()
     house.clock.advance(-299)
     run_beside(house, taken, 0.0)
@@ -250,14 +250,14 @@ def test_a_full_store_is_maintained() -> None:
     ],
 )
 def test_a_catalogue_that_never_ends_starves_no_maintenance(maintenance_due: float | None, turns: list[str]) -> None:
-    house, taken = House(), list[str]()
+    house, taken = ValidatedBank(), list[str]()
     house.run()
     house.clock.advance(-299)
     run_beside(house, taken, maintenance_due)
     assert taken == turns
 
 
-def run_beside(house: House, taken: list[str], maintenance_due: float | None) -> None:
+def run_beside(house: ValidatedBank, taken: list[str], maintenance_due: float | None) -> None:
     """Four runs of the time between two looks."""
 
     def maintain(*about: object) -> float:
@@ -278,7 +278,7 @@ def run_beside(house: House, taken: list[str], maintenance_due: float | None) ->
 
 
 def test_what_is_known_of_the_keys_is_remembered_and_given_to_the_next_look() -> None:
-    house = House(replace(FOUND, keys=KeyStatus(True, (), data_key_id=KEY_ONE, removed_kek_ids=("a" * 16,))))
+    house = ValidatedBank(replace(FOUND, keys=KeyStatus(True, (), data_key_id=KEY_ONE, removed_kek_ids=("a" * 16,))))
     house.run()
     house.found = Unavailable("the store is away", reason="BankUnavailable")
     for _ in range(2):
@@ -289,7 +289,7 @@ def test_what_is_known_of_the_keys_is_remembered_and_given_to_the_next_look() ->
 
 
 def test_a_bucket_that_was_rolled_back_is_told_for_a_week() -> None:
-    house = House(replace(FOUND, keys=KeyStatus(True, (), lost_data_key_id=KEY_ONE)))
+    house = ValidatedBank(replace(FOUND, keys=KeyStatus(True, (), lost_data_key_id=KEY_ONE)))
     house.run()
     told = house.condition("RolledBack")
     assert told is not None

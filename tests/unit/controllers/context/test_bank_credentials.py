@@ -20,7 +20,7 @@ from tests.fakes.sts import ROLE, Sts, signer
 OTHER_ROLE = f"{ROLE}-of-others"
 
 
-class Operator:
+class OperatorWithCredentials:
     def __init__(self, s3, folder):
         self.s3, self.kube, self.sts = s3, FakeKube(), Sts()
         s3.rules.append(self.sts)
@@ -42,7 +42,7 @@ class Operator:
 
 @pytest.fixture
 def operator(tmp_path):
-    with serving() as s3, closing((found := Operator(s3, tmp_path)).banks):
+    with serving() as s3, closing((found := OperatorWithCredentials(s3, tmp_path)).banks):
         yield found
 
 

@@ -42,7 +42,7 @@ BACKUP = {
 }
 
 
-class House:
+class NamespaceWithBackup:
     """A namespace with a backup, and an operator that can be restarted."""
 
     def __init__(self) -> None:
@@ -115,7 +115,7 @@ class House:
 
 @pytest.mark.parametrize("phase", ["Snapshotting", "Cloning", "Imaging", "Transferring"])
 def test_what_the_operator_had_opened_cleans_up_without_the_secrets(phase: str) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     house.run(until=phase)
     house.delete_namespace()
     house.run(seconds=CLEANUP_TIMEOUT.total_seconds())
@@ -126,7 +126,7 @@ def test_what_the_operator_had_opened_cleans_up_without_the_secrets(phase: str) 
 
 @pytest.mark.parametrize("spoiled", [{}, {"spec": {}}, {"spec": {"source": 1}}])
 def test_a_restarted_operator_lets_go_and_cleans_up_when_it_can(spoiled: Raw, caplog: pytest.LogCaptureFixture) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     house.run(until="Transferring")
     house.delete_namespace()
     house.restart()
@@ -158,7 +158,7 @@ def test_a_restarted_operator_lets_go_and_cleans_up_when_it_can(spoiled: Raw, ca
 
 
 def test_a_namespace_ends_even_if_nothing_can_be_noted(caplog: pytest.LogCaptureFixture) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     house.run(until="Transferring")
     house.delete_namespace()
     house.restart()
@@ -169,7 +169,9 @@ def test_a_namespace_ends_even_if_nothing_can_be_noted(caplog: pytest.LogCapture
     assert "an old Role" in caplog.text
 
 
-def noted_restore(house: House, phase: str, *, drill: bool = False, final: bool = False, step: str = "volume") -> None:
+def noted_restore(
+    house: NamespaceWithBackup, phase: str, *, drill: bool = False, final: bool = False, step: str = "volume"
+) -> None:
     status = {"project": "p-1", "intents": [{"step": step}], "outcome": {"phase": phase, "final": final}}
     metadata = {"namespace": "team", "name": "back", "uid": "u-1"}
     house.left.keep({"kind": "VolumeRestore", "metadata": metadata, "spec": {"drill": drill}, "status": status})
@@ -179,7 +181,7 @@ def noted_restore(house: House, phase: str, *, drill: bool = False, final: bool 
     ("phase", "drill", "is_kept"), [("Completed", False, True), ("Completed", True, False), ("Canceled", False, False)]
 )
 def test_a_restored_volume_is_the_user_s(phase: str, drill: bool, is_kept: bool) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     tag = {"cinderbank.io/restore-uid": "u-1"}
     house.cloud.add_volume("restored", name="cinderbank-drill-u-1-volume" if drill else "db", metadata=tag)
     noted_restore(house, phase, drill=drill)
@@ -195,7 +197,7 @@ def test_a_restored_volume_is_the_user_s(phase: str, drill: bool, is_kept: bool)
 def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
     bound_to: str, is_namespace_deleted: bool, stays: bool
 ) -> None:
-    house, tag = House(), {"cinderbank.io/restore-uid": "u-1"}
+    house, tag = NamespaceWithBackup(), {"cinderbank.io/restore-uid": "u-1"}
     house.cloud.add_volume("restored", metadata=tag)
     claim, volume = pvc_path("team", "data"), persistent_volume_path("restored-u-1")
     about = {"namespace": "team", "name": "data", "uid": "c-1", "finalizers": ["cinderbank.io/swap"]}
@@ -253,7 +255,7 @@ def leave_restore(house, spec, status=None, meanwhile=lambda: None):
     ],
 )
 def test_a_volume_that_an_administrator_has_taken_stays(mode, labels, claim_ref, status, stays):
-    house = House()
+    house = NamespaceWithBackup()
     path = persistent_volume_path("restored-u-1")
     house.kube.put(path, {"metadata": {"name": "restored-u-1", "labels": labels}, "spec": {"claimRef": claim_ref}})
     spec = {"target": {"persistentVolumeClaim": {"name": "data", "mode": mode}}}
@@ -272,7 +274,7 @@ def test_a_volume_that_an_administrator_has_taken_stays(mode, labels, claim_ref,
     ],
 )
 def test_a_volume_that_is_taken_after_it_was_recorded_stays(claim_ref, stays):
-    house = House()
+    house = NamespaceWithBackup()
     path = persistent_volume_path("restored-u-1")
     metadata = {"name": "restored-u-1", "labels": OUR_TAG}
     house.kube.put(path, {"metadata": metadata, "spec": {"claimRef": OUR_PVC | {"uid": "c-1"}}})
@@ -286,17 +288,17 @@ def test_a_volume_that_is_taken_after_it_was_recorded_stays(claim_ref, stays):
 @pytest.mark.parametrize(("volume_id", "stays"), [("restored", True), ("deleted", False)])
 def test_a_volume_that_the_clean_up_has_left_stays_without_its_pv(volume_id, stays):
     spec = {"target": {"persistentVolumeClaim": {"name": "data"}}}
-    assert leave_restore(House(), spec, FAILED_WITH_LOST_REQUEST | {"volumeID": volume_id}) == stays
+    assert leave_restore(NamespaceWithBackup(), spec, FAILED_WITH_LOST_REQUEST | {"volumeID": volume_id}) == stays
 
 
 @pytest.mark.parametrize(("standby", "stays"), [("AsIs", True), ("Auto", False)])
 def test_a_volume_that_may_be_the_only_copy_stays(standby, stays):
-    assert leave_restore(House(), {"standby": standby}) == stays
+    assert leave_restore(NamespaceWithBackup(), {"standby": standby}) == stays
 
 
 @pytest.mark.parametrize(("is_namespace_deleted", "uid"), [(True, "u-1"), (False, None)])
 def test_half_an_undo_leaves_the_kept_volume_to_no_later_namespace(is_namespace_deleted, uid) -> None:
-    house, path = House(), persistent_volume_path("first")
+    house, path = NamespaceWithBackup(), persistent_volume_path("first")
     about = {"name": "first", "annotations": {"cinderbank.io/kept-by": "u-0"}}
     house.kube.put(path, {"metadata": about, "spec": {"claimRef": {"namespace": "team", "name": "data"}}})
     if is_namespace_deleted:
@@ -316,7 +318,7 @@ def test_half_an_undo_leaves_the_kept_volume_to_no_later_namespace(is_namespace_
 
 @pytest.mark.parametrize(("drill", "seconds"), [(True, 0), (False, 3601)])
 def test_a_copy_that_somebody_made_stays_though_it_has_our_tag(drill: bool, seconds: float) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     noted_restore(house, "Canceled", drill=drill)
     house.clock.advance(seconds)
     house.cloud.add_volume("copy", metadata={"cinderbank.io/restore-uid": "u-1"})
@@ -330,13 +332,13 @@ def test_a_copy_that_somebody_made_stays_though_it_has_our_tag(drill: bool, seco
 @pytest.mark.parametrize(("step", "notes"), [("volume", []), ("lost-volume", ["left-u-1"])])
 def test_what_was_cleaned_up_has_left_nothing_but_unanswered_requests(step: str, notes: list[str]) -> None:
     """The operator may have been away while a namespace with thousands of finished objects was deleted."""
-    house = House()
+    house = NamespaceWithBackup()
     noted_restore(house, "Failed", final=True, step=step)
     assert house.kube.names(NOTES) == notes
 
 
 def test_a_volume_that_was_offered_or_moved_to_the_nodes_is_deleted_too() -> None:
-    house = House()
+    house = NamespaceWithBackup()
     projects = {name: (FakeCinder(house.cloud, name), house.clients.glance) for name in ("own", "nodes")}
     for name in projects:
         house.cloud.add_volume(name, project=name, status="awaiting-transfer", metadata={BACKUP_TAG: "id"})
@@ -349,7 +351,7 @@ def test_a_volume_that_was_offered_or_moved_to_the_nodes_is_deleted_too() -> Non
 
 @pytest.mark.parametrize("step", ["delta-snapshot", "lost-delta-snapshot"])
 def test_the_snapshot_of_a_completed_delta_restore_is_deleted_without_its_volume(step: str) -> None:
-    house = House()
+    house = NamespaceWithBackup()
     tag = {"cinderbank.io/restore-uid": "u-1"}
     house.cloud.add_volume("restored", metadata=tag)
     house.clients.cinder.create_snapshot(VOLUME, name="cinderbank-delta-u-1", description="", metadata=tag)
@@ -361,7 +363,7 @@ def test_the_snapshot_of_a_completed_delta_restore_is_deleted_without_its_volume
 
 
 def test_of_a_standby_only_its_own_snapshots_of_old_volumes_are_deleted() -> None:
-    house = House()
+    house = NamespaceWithBackup()
     tag = {STANDBY_TAG: "team/dr"}
     house.cloud.add_volume("standby", metadata=tag)
     names = ("cinderbank-delta-dr-1-u-1", "cinderbank-delta-dr-1-u-2", "recovery-point-u-1")

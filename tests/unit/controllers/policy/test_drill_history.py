@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.unit.controllers.policy.test_reconciler import API, House
+from tests.unit.controllers.policy.test_reconciler import API, PolicyOperator
 from tests.unit.policy.children import volume
 
 DRILLS = f"{API}/volumerestores"
 
 
 def with_one_volume(**spec):
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     house.clouds.found = [volume(1)]
     return house
 

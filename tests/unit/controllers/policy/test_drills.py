@@ -6,13 +6,13 @@ import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.errors import Forbidden, Unavailable
-from tests.unit.controllers.policy.test_reconciler import API, HOUR, House
+from tests.unit.controllers.policy.test_reconciler import API, HOUR, PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 DRILLED: dict[str, Any] = {"drill": {"interval": "48h", "volumeType": "hdd", "maxConcurrent": 2}}
 
 
-def end_drills(house: House, *, different: bool = False, unable: bool = False) -> None:
+def end_drills(house: PolicyOperator, *, different: bool = False, unable: bool = False) -> None:
     """Every drill that is at work comes to this end."""
     for raw in house.drills():
         if "outcome" in (raw.get("status") or {}):
@@ -31,8 +31,8 @@ def end_drills(house: House, *, different: bool = False, unable: bool = False) -
     house.settle()
 
 
-def one_volume(**spec: Any) -> House:
-    house = House(**spec)
+def one_volume(**spec: Any) -> PolicyOperator:
+    house = PolicyOperator(**spec)
     house.clouds.found = [volume(1)]
     return house
 
@@ -60,7 +60,7 @@ def test_a_backup_is_drilled_every_two_days() -> None:
 
 
 def test_not_more_at_once_than_asked_for() -> None:
-    house = House(**DRILLED)
+    house = PolicyOperator(**DRILLED)
     house.days(2)
     assert len(house.drills()) == 2
     end_drills(house)
@@ -68,7 +68,7 @@ def test_not_more_at_once_than_asked_for() -> None:
 
 
 def test_nothing_is_made_twice_when_the_status_is_lost() -> None:
-    house = House(**DRILLED)
+    house = PolicyOperator(**DRILLED)
     house.days(2)
     end_drills(house)
     before = {raw["metadata"]["uid"] for raw in house.drills()}

@@ -1,17 +1,17 @@
 """Tests the limits on volumes and running backups of a policy."""
 
 from cinderbank.policy.volume_selection import VOLUME_LABEL
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 
-def of(house: House, number: int) -> int:
+def of(house: PolicyOperator, number: int) -> int:
     labels = (c["metadata"]["labels"][VOLUME_LABEL] for c in house.children())
     return sum(1 for each in labels if each == volume_id(number))
 
 
 def test_a_schedule_that_is_faster_than_its_backups_is_bounded() -> None:
-    house = House(schedule="* * * * *")
+    house = PolicyOperator(schedule="* * * * *")
     for _ in range(5):
         house.clock.advance(60)
         house.settle()
@@ -24,7 +24,7 @@ def test_a_schedule_that_is_faster_than_its_backups_is_bounded() -> None:
 
 
 def test_one_volume_that_hangs_leaves_the_others_alone() -> None:
-    house = House(schedule="@hourly")
+    house = PolicyOperator(schedule="@hourly")
     for _ in range(4):
         house.clock.advance(HOUR)
         house.settle()
@@ -37,7 +37,7 @@ def test_one_volume_that_hangs_leaves_the_others_alone() -> None:
 
 
 def test_a_selector_that_matches_far_more_is_told_and_what_was_protected_stays_so() -> None:
-    house = House(rpo="26h", maxVolumes=4, retention={"keepLast": 1})
+    house = PolicyOperator(rpo="26h", maxVolumes=4, retention={"keepLast": 1})
     house.clouds.found = [volume(n) for n in (7, 8, 9)]
     house.days(1)
     house.clouds.found = [volume(n) for n in range(12)]
@@ -63,7 +63,7 @@ def test_a_selector_that_matches_far_more_is_told_and_what_was_protected_stays_s
 
 
 def test_a_thousand_volumes_are_no_slip() -> None:
-    house = House()
+    house = PolicyOperator()
     house.clouds.found = [volume(n) for n in range(1000)]
     house.tick()
     assert house.condition("Ready") == ("True", "OnSchedule")

@@ -12,11 +12,11 @@ from cinderbank.kube.objects import key_of
 from cinderbank.policy import volume_selection
 from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG, UNFINISHED
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from tests.unit.controllers.policy.test_reconciler import House
+from tests.unit.controllers.policy.test_reconciler import PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 
-def claim(house: House, name: str, handle: str, *, labels: dict[str, str], **changes: Any) -> None:
+def claim(house: PolicyOperator, name: str, handle: str, *, labels: dict[str, str], **changes: Any) -> None:
     claims = "/api/v1/namespaces/team/persistentvolumeclaims"
     body = {
         "metadata": {"namespace": "team", "name": name, "uid": f"uid-{name}", "labels": labels},
@@ -30,7 +30,7 @@ def claim(house: House, name: str, handle: str, *, labels: dict[str, str], **cha
 
 def test_claims_by_label() -> None:
     labels = {"app": "db"}
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": labels}}, trigger="now")
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": labels}}, trigger="now")
     claim(house, "one", volume_id(1), labels=labels)
     claim(house, "two", volume_id(2), labels={"app": "web"})
     claim(house, "nfs", volume_id(3), labels=labels, csi={"driver": "nfs.csi.k8s.io"})
@@ -42,7 +42,7 @@ def test_claims_by_label() -> None:
 
 
 def test_a_right_that_is_missing_is_told() -> None:
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": {"app": "db"}}})
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": {"app": "db"}}})
     house.kube.list_all = _forbidden  # type: ignore[method-assign]
     raw = house.policy()
     house.runs.reconcile(key_of(raw), raw)
@@ -60,10 +60,10 @@ LABELS = {"app": "db"}
 
 
 class Reader:
-    """The claims of House, read by a clock of the test's own."""
+    """The claims of PolicyOperator, read by a clock of the test's own."""
 
     def __init__(self, claims: int) -> None:
-        self.house = House()
+        self.house = PolicyOperator()
         for number in range(claims):
             claim(self.house, f"c{number}", volume_id(number), labels=LABELS)
         self.seconds = 0.0
@@ -131,7 +131,7 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
     monkeypatch.setattr("cinderbank.controllers.policy.objects.MAX_SELECTED_PVCS", 2)
     claims = {"persistentVolumeClaims": {"matchLabels": LABELS}}
     chosen = claims if field == "selector" else {"volumeNames": ["v*"], "exclude": claims}
-    house = House(selector=chosen, trigger="now")
+    house = PolicyOperator(selector=chosen, trigger="now")
     for number in (1, 2, 3):
         claim(house, f"c{number}", volume_id(number), labels=LABELS)
     house.settle()
@@ -139,7 +139,7 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
     assert str(volume_selection.MAX_SELECTED_PVCS) in str(house.status["conditions"])
     made = [c["spec"]["source"]["volumeID"] for c in house.children()]
     assert made == ([volume_id(1), volume_id(2)] if field == "selector" else [volume_id(3)])
-    fresh = House(selector=chosen)
+    fresh = PolicyOperator(selector=chosen)
     for number in (1, 2):
         claim(fresh, f"c{number}", volume_id(number), labels=LABELS)
     fresh.settle()
@@ -148,7 +148,7 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
 
 @pytest.mark.parametrize("name", ["one", "two"], ids=["another volume", "another claim"])
 def test_a_run_takes_the_claims_as_they_are_when_it_begins(name: str) -> None:
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
     claim(house, "one", volume_id(1), labels=LABELS)
     house.settle()
     claim(house, name, volume_id(2), labels=LABELS)
@@ -160,7 +160,7 @@ def test_a_run_takes_the_claims_as_they_are_when_it_begins(name: str) -> None:
 
 @pytest.mark.parametrize("trigger", [{}, {"trigger": "now"}])
 def test_a_policy_that_is_installed_before_its_claims_are_bound_finds_them_soon(trigger: dict[str, str]) -> None:
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}}, **trigger)
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": LABELS}}, **trigger)
     raw = house.policy()
     assert house.runs.reconcile(key_of(raw), raw) <= 60
     assert house.condition("Ready") == ("False", "NothingSelected")
@@ -171,7 +171,7 @@ def test_a_policy_that_is_installed_before_its_claims_are_bound_finds_them_soon(
 
 
 def test_a_policy_without_pvcs_is_stalled_only_after_they_had_time_to_be_bound() -> None:
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
     house.tick()
     assert house.condition("Reconciling") == ("True", "NothingSelected")
     assert house.condition("Stalled")[0] == "False"
@@ -191,7 +191,7 @@ def test_a_policy_without_pvcs_is_stalled_only_after_they_had_time_to_be_bound()
     ids=["absent", "creating", "being restored", "standby"],
 )
 def test_a_run_includes_a_pvc_that_was_provisioned_since_the_volumes_were_listed(listed) -> None:
-    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    house = PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
     house.clouds.found = [volume(1), *listed]
     claim(house, "one", volume_id(1), labels=LABELS)
     house.settle()

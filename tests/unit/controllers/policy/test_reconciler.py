@@ -38,7 +38,7 @@ TEMPLATE = {
 }
 
 
-class FakeClouds:
+class ProjectClouds:
     """The volumes of one project."""
 
     def __init__(self) -> None:
@@ -61,11 +61,11 @@ class FakeClouds:
         return next((each for each in (*self.found, *self.unlisted) if each.id == wanted), None)
 
 
-class House:
+class PolicyOperator:
     """One operator, as far as policies go."""
 
     def __init__(self, **spec: Any) -> None:
-        self.kube, self.clouds, self.clock = FakeKube(), FakeClouds(), FakeClock()
+        self.kube, self.clouds, self.clock = FakeKube(), ProjectClouds(), FakeClock()
         self.store = MemoryStore()
         self.not_in_bank: set[str] = set()
         self.not_held: set[str] = set()
@@ -214,7 +214,7 @@ def SimpleKey(kind: str, namespace: str, name: str, uid: str) -> Any:
     return key_of({"kind": kind, "metadata": {"namespace": namespace, "name": name, "uid": uid}})
 
 
-def remaining(house: House) -> list[str]:
+def remaining(house: PolicyOperator) -> list[str]:
     """Days of the runs of volume 1 that are still there and are not on their way out."""
     return [
         c["metadata"]["labels"][RUN_LABEL][6:8]
@@ -224,7 +224,7 @@ def remaining(house: House) -> list[str]:
 
 
 def test_a_run_makes_one_backup_of_each_volume_once() -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     assert house.tick() == 600.0
     assert house.children() == []
     house.clock.advance(24 * HOUR)
@@ -246,7 +246,7 @@ def test_a_run_makes_one_backup_of_each_volume_once() -> None:
 
 def test_what_a_child_is() -> None:
     labels = {"team": "db", "argocd.argoproj.io/instance": "x", "a.toolkit.fluxcd.io/name": "y"}
-    house = House(template={**TEMPLATE, "metadata": {"labels": labels}}, trigger="now")
+    house = PolicyOperator(template={**TEMPLATE, "metadata": {"labels": labels}}, trigger="now")
     house.settle()
     child = house.children()[0]
     metadata = child["metadata"]
@@ -269,7 +269,7 @@ def test_a_template_is_a_spec_without_what_is_of_one_backup() -> None:
 
 @pytest.mark.parametrize("lost", ["before", "after"])
 def test_an_interruption_makes_nothing_twice(lost: str) -> None:
-    house = House()
+    house = PolicyOperator()
     house.tick()
     house.clock.advance(24 * HOUR)
     if lost == "before":  # the run is written down, and nothing is made
@@ -290,7 +290,7 @@ def test_an_interruption_makes_nothing_twice(lost: str) -> None:
 
 
 def test_more_than_a_batch() -> None:
-    house = House()
+    house = PolicyOperator()
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE * 2 + 5)]
     house.clock.advance(24 * HOUR)
     house.tick()
@@ -301,7 +301,7 @@ def test_more_than_a_batch() -> None:
 
 
 def test_a_name_that_is_taken_is_told() -> None:
-    house = House()
+    house = PolicyOperator()
     name = child_name("nightly", volume_id(1), START + timedelta(days=1))
     stranger = {"metadata": {"namespace": "team", "name": name}, "spec": {}}
     stranger["kind"] = "VolumeBackup"
@@ -330,7 +330,7 @@ def test_a_name_that_is_taken_is_told() -> None:
 
 
 def test_a_quota_that_is_full_is_freed_by_retention() -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     house.days(1)
     house.change(retention={"keepLast": 2})
@@ -349,7 +349,7 @@ def test_a_quota_that_is_full_is_freed_by_retention() -> None:
 
 
 def test_missed_runs_are_told() -> None:
-    house = House(startingDeadline="1h")
+    house = PolicyOperator(startingDeadline="1h")
     house.tick()
     house.clock.advance(24 * HOUR * 3 + 2 * HOUR)
     house.settle()
@@ -359,7 +359,7 @@ def test_missed_runs_are_told() -> None:
 
 
 def test_a_clock_that_was_ahead_is_told_once() -> None:
-    house = House()
+    house = PolicyOperator()
     house.clock.advance(365 * 24 * HOUR)
     house.settle()
     house.end()
@@ -374,7 +374,7 @@ def test_a_clock_that_was_ahead_is_told_once() -> None:
 
 
 def test_a_trigger_runs_at_once_and_once() -> None:
-    house = House(suspend=True)
+    house = PolicyOperator(suspend=True)
     house.tick()
     assert house.condition("Ready") == ("True", "Suspended")
     house.change(trigger="before the upgrade")
@@ -393,7 +393,7 @@ def test_a_trigger_runs_at_once_and_once() -> None:
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_no_volume_is_left_out_for_a_backup_whose_end_the_watch_has_not_reported(is_deleted: bool) -> None:
-    house = House()
+    house = PolicyOperator()
     house.clock.advance(24 * HOUR)
     house.settle()
     house.tick()
@@ -408,7 +408,7 @@ def test_no_volume_is_left_out_for_a_backup_whose_end_the_watch_has_not_reported
 
 
 def test_a_volume_whose_earlier_backup_is_at_work_is_left_out() -> None:
-    house = House()
+    house = PolicyOperator()
     for _ in range(2):
         house.clock.advance(24 * HOUR)
         house.settle()
@@ -426,7 +426,7 @@ def test_a_volume_whose_earlier_backup_is_at_work_is_left_out() -> None:
     ],
 )
 def test_what_a_person_must_mend(spec: dict[str, Any], reason: str) -> None:
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     assert house.tick() is not None
     assert house.condition("Stalled") == ("True", reason)
     assert house.condition("Ready") == ("False", reason)
@@ -437,7 +437,7 @@ def test_what_a_person_must_mend(spec: dict[str, Any], reason: str) -> None:
 
 
 def test_a_cloud_that_is_away_is_waited_for_and_no_run_is_lost() -> None:
-    house = House()
+    house = PolicyOperator()
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
     house.clock.advance(25 * HOUR)
     assert house.tick() == 60.0
@@ -449,20 +449,20 @@ def test_a_cloud_that_is_away_is_waited_for_and_no_run_is_lost() -> None:
 
 
 def test_ids_that_are_not_there_are_told() -> None:
-    house = House(selector={"volumeIDs": [volume_id(1), volume_id(99)]})
+    house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(99)]})
     house.tick()
     assert house.condition("Ready") == ("True", "OnSchedule")
     assert volume_id(99) in str(house.status["conditions"])
 
 
 def test_times_are_aware() -> None:
-    house = House()
+    house = PolicyOperator()
     house.tick()
     assert datetime.fromisoformat(house.status["nextRunTime"]).tzinfo is not None
 
 
 def test_a_policy_is_not_ready_while_the_status_of_a_backup_cannot_be_written() -> None:
-    house = House(trigger="now")
+    house = PolicyOperator(trigger="now")
     house.settle()
     child = house.kube.objects[f"{BACKUPS}/{house.children()[0]['metadata']['name']}"]
     child["metadata"]["creationTimestamp"] = house.clock.now().isoformat()
@@ -480,7 +480,7 @@ def test_a_policy_is_not_ready_while_the_status_of_a_backup_cannot_be_written() 
     ("policy", "canceled"), [("Forbid", [False]), ("Allow", [False] * 10), ("Replace", [True] * 9 + [False])]
 )
 def test_a_run_treats_running_backups_as_concurrency_policy_says(policy, canceled):
-    house = House(concurrencyPolicy=policy)
+    house = PolicyOperator(concurrencyPolicy=policy)
     house.clouds.found = [volume(1)]
     for _ in range(11):
         house.clock.advance(24 * HOUR)

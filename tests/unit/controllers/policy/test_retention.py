@@ -16,12 +16,12 @@ from cinderbank.facts import BackupId
 from cinderbank.kube.objects import key_of
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_labels, child_name
 from tests.fakes.clock import START
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, POLICIES, House, SimpleKey, remaining
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, POLICIES, PolicyOperator, SimpleKey, remaining
 from tests.unit.policy.children import volume, volume_id
 
 
 def test_what_goes_takes_its_data_along() -> None:
-    house = House(retention={"keepLast": 2})
+    house = PolicyOperator(retention={"keepLast": 2})
     house.days(3)
     assert remaining(house) == ["24", "25"]
     leaving = [c for c in house.children() if "deletionTimestamp" in c["metadata"]]
@@ -33,7 +33,7 @@ def test_what_goes_takes_its_data_along() -> None:
 
 
 def test_of_what_failed_only_the_object_goes() -> None:
-    house = House(retention={"keepLast": 2, "failedLast": 1})
+    house = PolicyOperator(retention={"keepLast": 2, "failedLast": 1})
     house.days(2)
     house.days(3, "Failed")
     assert remaining(house) == ["23", "24", "27"]
@@ -43,7 +43,7 @@ def test_of_what_failed_only_the_object_goes() -> None:
 
 def test_nothing_goes_that_the_bank_can_not_replace() -> None:
     """The API server says Completed; the bank, asked before a delete, has nothing of it."""
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.not_in_bank.add("main")
     house.days(4)
     assert remaining(house) == ["23", "24", "25", "26"]
@@ -54,7 +54,7 @@ def test_nothing_goes_that_the_bank_can_not_replace() -> None:
 
 
 def test_what_a_check_found_damaged_replaces_nothing() -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.days(1)
     newer = BackupId("01JD0000000000000000000009")
     house.damaged.add(newer)
@@ -72,7 +72,7 @@ def test_what_a_check_found_damaged_replaces_nothing() -> None:
 
 
 def test_one_that_is_another_policy_s_by_now_is_not_given_up() -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.days(1)
     key = key_of(house.policy())
     [child, *_] = house.inventory.children("team", "nightly")
@@ -87,7 +87,7 @@ def test_one_that_is_another_policy_s_by_now_is_not_given_up() -> None:
 
 
 def test_dry_run_deletes_nothing_and_tells() -> None:
-    house = House(retention={"keepLast": 1, "dryRun": True})
+    house = PolicyOperator(retention={"keepLast": 1, "dryRun": True})
     house.days(3)
     assert remaining(house) == ["23", "24", "25"]
     assert house.condition("RetentionApplied") == ("False", "DryRun")
@@ -98,7 +98,7 @@ def test_dry_run_deletes_nothing_and_tells() -> None:
 
 
 def test_retention_that_would_keep_nothing_is_refused() -> None:
-    house = House(retention={"keepLast": 0})
+    house = PolicyOperator(retention={"keepLast": 0})
     house.days(3)
     assert len(house.children()) == 9
     assert house.condition("RetentionApplied") == ("False", "RetentionKeepsNothing")
@@ -106,7 +106,7 @@ def test_retention_that_would_keep_nothing_is_refused() -> None:
 
 
 def test_only_so_many_go_in_one_run() -> None:
-    house = House(retention={"keepLast": 9, "maxDeletesPerRun": 2})
+    house = PolicyOperator(retention={"keepLast": 9, "maxDeletesPerRun": 2})
     house.days(5)
     house.change(retention={"keepLast": 1})
     house.settle()
@@ -120,7 +120,7 @@ def test_only_so_many_go_in_one_run() -> None:
 
 
 def test_hold_that_the_watch_has_not_told_is_respected() -> None:
-    house = House(retention={"keepLast": 9})
+    house = PolicyOperator(retention={"keepLast": 9})
     house.days(3)
     house.change(retention={"keepLast": 1})
     for raw in [*house.kube.list_all(BACKUPS), *house.kube.list_all(POLICIES)]:
@@ -134,7 +134,7 @@ def test_hold_that_the_watch_has_not_told_is_respected() -> None:
 
 @pytest.mark.parametrize("wrong_by", [timedelta(days=365), -timedelta(days=365)])
 def test_a_cloud_whose_clock_is_wrong_does_not_change_the_order(wrong_by: timedelta) -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.clock.advance(24 * HOUR)
     house.settle()
     house.end(snapshotTime=(house.clock.now() + wrong_by).isoformat())
@@ -151,7 +151,7 @@ def test_a_cloud_whose_clock_is_wrong_does_not_change_the_order(wrong_by: timede
 
 @pytest.mark.parametrize("meanwhile", ["gone", "other", "changed", "leaving"])
 def test_a_policy_that_is_another_by_now_deletes_nothing(meanwhile: str) -> None:
-    house = House(retention={"keepLast": 2})
+    house = PolicyOperator(retention={"keepLast": 2})
     house.days(2)
     house.change(retention={"keepLast": 1})
     raw = house.policy()
@@ -178,7 +178,7 @@ class KilledHere(BaseException):
 
 @pytest.mark.parametrize("how", [Unavailable("away"), KilledHere()])
 def test_what_went_before_an_error_counts_for_the_limit(how: BaseException) -> None:
-    house = House(retention={"keepLast": 9, "maxDeletesPerRun": 2})
+    house = PolicyOperator(retention={"keepLast": 9, "maxDeletesPerRun": 2})
     house.days(3)
     house.change(retention={"keepLast": 1})
     give_up = house.runs.objects.delete_child
@@ -205,7 +205,7 @@ def test_what_went_before_an_error_counts_for_the_limit(how: BaseException) -> N
 
 def test_what_is_not_selected_any_more_is_left_alone() -> None:
     """A policy's name that is used again for other volumes prunes no archive."""
-    house = House()
+    house = PolicyOperator()
     house.days(3)
     other = {"volumeIDs": [volume_id(2)]}
     house.put("nightly", selector=other, retention={"keepLast": 1, "failedLast": 0})
@@ -218,7 +218,7 @@ def test_what_is_not_selected_any_more_is_left_alone() -> None:
 
 
 def test_a_stranger_with_our_label_is_left_alone() -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     labels = child_labels("nightly", volume_id(1), START - timedelta(days=9))
     mine = {"kind": "VolumeBackup", "metadata": {"namespace": "team", "name": "mine"}, "spec": {}}
     mine["metadata"]["labels"] = labels  # type: ignore[index]
@@ -230,7 +230,7 @@ def test_a_stranger_with_our_label_is_left_alone() -> None:
 
 
 def test_a_child_whose_labels_were_taken_off_is_none_any_more() -> None:
-    house = House(trigger="now")
+    house = PolicyOperator(trigger="now")
     house.settle()
     [one, *others] = house.children()
     one["metadata"]["labels"] = {}
@@ -245,7 +245,7 @@ def test_a_child_whose_labels_were_taken_off_is_none_any_more() -> None:
 @pytest.mark.parametrize("volumes", [DELETE_BATCH_SIZE, 3 * DELETE_BATCH_SIZE + 5])
 def test_the_proof_grows_with_what_goes(volumes: int) -> None:
     """One proof for each delete, and one list of the API server for BATCH of them."""
-    house = House(retention={"keepLast": 9})
+    house = PolicyOperator(retention={"keepLast": 9})
     house.clouds.found = [volume(n) for n in range(volumes)]
     house.days(3)
     house.asked.clear()
@@ -262,7 +262,7 @@ def test_the_proof_grows_with_what_goes(volumes: int) -> None:
 
 def test_what_the_bank_has_lost_does_not_keep_the_others_from_going() -> None:
     """More volumes than a look deletes, the oldest of all, are not in the bank."""
-    house = House(retention={"keepLast": 9})
+    house = PolicyOperator(retention={"keepLast": 9})
     house.clouds.found = [volume(n) for n in range(3 * DELETE_BATCH_SIZE)]
     house.days(2)
     newest = [c for c in house.children() if c["metadata"]["labels"][RUN_LABEL][6:8] == "24"]
@@ -281,7 +281,7 @@ def test_what_the_bank_has_lost_does_not_keep_the_others_from_going() -> None:
 
 
 def test_a_limit_that_lost_ones_would_use_up_is_for_those_that_can_go() -> None:
-    house = House(retention={"keepLast": 9, "maxDeletesPerRun": 2})
+    house = PolicyOperator(retention={"keepLast": 9, "maxDeletesPerRun": 2})
     house.days(2)
     for raw in house.children():
         if raw["metadata"]["labels"][VOLUME_LABEL] == volume_id(1):
@@ -297,7 +297,7 @@ def test_a_limit_that_lost_ones_would_use_up_is_for_those_that_can_go() -> None:
 @pytest.mark.parametrize("retention", [{}, {"keepLast": 2, "failedLast": 3}])
 def test_failed_ones_go_without_any_rule_and_while_the_bank_is_away(retention: Any) -> None:
     """They pile up just when the bank cannot be asked, and nothing of them is in it."""
-    house = House(retention=retention)
+    house = PolicyOperator(retention=retention)
     house.days(1)
     house.bank_error = Unavailable("away")
     house.days(6, "Failed")
@@ -308,13 +308,13 @@ def test_failed_ones_go_without_any_rule_and_while_the_bank_is_away(retention: A
 
 
 def test_a_volume_that_has_only_failed_keeps_its_newest() -> None:
-    house = House(retention={"keepLast": 1, "failedLast": 0})
+    house = PolicyOperator(retention={"keepLast": 1, "failedLast": 0})
     house.days(4, "Failed")
     assert remaining(house) == ["26"]
 
 
 def test_without_rules_all_good_ones_stay() -> None:
-    house = House()
+    house = PolicyOperator()
     house.days(5)
     assert remaining(house) == ["23", "24", "25", "26", "27"]
     assert house.condition("RetentionApplied") == ("True", "Applied")
@@ -333,7 +333,7 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
     volumes: list[list[str]], keep_last: int, min_good: int, most: int | None
 ) -> None:
     """Each volume's backups, day by day: Good, Lost in the bank though Completed, Failed, at Work."""
-    house = House(retention={"keepLast": keep_last, "minGood": min_good, "failedLast": 1})
+    house = PolicyOperator(retention={"keepLast": keep_last, "minGood": min_good, "failedLast": 1})
     if most is not None:
         house.change(retention={"maxDeletesPerRun": most})
     house.change(suspend=True)
@@ -364,7 +364,7 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
     assert most is None or gone <= most
 
 
-def trigger(house: House, text: str) -> None:
+def trigger(house: PolicyOperator, text: str) -> None:
     house.clock.advance(HOUR)
     house.change(trigger=text)
     house.settle()
@@ -373,7 +373,7 @@ def trigger(house: House, text: str) -> None:
 
 
 def test_a_suspended_policy_keeps_its_scheduled_and_its_recent_backups() -> None:
-    house = House(retention={"keepLast": 1})
+    house = PolicyOperator(retention={"keepLast": 1})
     house.days(1)
     house.change(suspend=True)
     for text in "ab":
@@ -382,14 +382,14 @@ def test_a_suspended_policy_keeps_its_scheduled_and_its_recent_backups() -> None
 
 
 def test_a_policy_that_only_triggers_run_has_no_schedule() -> None:
-    house = House(retention={"keepLast": 1}, suspend=True)
+    house = PolicyOperator(retention={"keepLast": 1}, suspend=True)
     for text in "abc":
         trigger(house, text)
     assert remaining(house) == ["22"]
 
 
 def test_the_retry_of_a_triggered_run_is_unscheduled_too() -> None:
-    house = House(retention={"keepLast": 1, "failedLast": 0})
+    house = PolicyOperator(retention={"keepLast": 1, "failedLast": 0})
     house.days(1)
     house.clock.advance(HOUR)
     house.change(trigger="now")
@@ -401,7 +401,7 @@ def test_the_retry_of_a_triggered_run_is_unscheduled_too() -> None:
 
 
 def test_a_triggered_backup_does_not_vouch_for_a_lost_scheduled_one() -> None:
-    house = House(retention={"keepLast": 1, "dryRun": True})
+    house = PolicyOperator(retention={"keepLast": 1, "dryRun": True})
     house.clouds.found = [volume(1)]
     house.days(2)
     house.not_held.add(house.children()[-1]["status"]["backupID"])

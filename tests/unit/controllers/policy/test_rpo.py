@@ -5,12 +5,12 @@ import pytest
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import key_of
-from tests.unit.controllers.policy.test_reconciler import HOUR, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 
 def test_rpo_names_the_worst() -> None:
-    house = House(rpo="30h")
+    house = PolicyOperator(rpo="30h")
     house.days(1)
     assert house.condition("RPOMet") == ("True", "YoungEnough")
     house.clock.advance(24 * HOUR)
@@ -23,7 +23,7 @@ def test_rpo_names_the_worst() -> None:
 
 
 def test_it_comes_back_when_the_rpo_turns() -> None:
-    house = House(rpo="24h", schedule="0 0 1 1 *")
+    house = PolicyOperator(rpo="24h", schedule="0 0 1 1 *")
     house.clock.advance(24 * HOUR - 100)
     after = house.tick()
     assert after is not None and 100 <= after <= 101
@@ -34,7 +34,7 @@ def test_it_comes_back_when_the_rpo_turns() -> None:
 
 
 def test_unprotected_volumes_are_told_by_one_policy() -> None:
-    house = House(selector={"volumeIDs": [volume_id(1)]})
+    house = PolicyOperator(selector={"volumeIDs": [volume_id(1)]})
     house.put("other", selector={"volumeNames": ["v2"]})
     house.tick("nightly")
     assert "unprotected" not in house.status, "the other was not looked at yet"
@@ -50,7 +50,7 @@ def test_unprotected_volumes_are_told_by_one_policy() -> None:
 
 
 def test_a_policy_that_rests_writes_nothing() -> None:
-    house = House(rpo="26h", retention={"keepLast": 2})
+    house = PolicyOperator(rpo="26h", retention={"keepLast": 2})
     house.days(2)
     writes = len(house.kube.writes)
     for _ in range(20):
@@ -60,7 +60,7 @@ def test_a_policy_that_rests_writes_nothing() -> None:
 
 
 def test_a_deleted_policy_deletes_nothing() -> None:
-    house = House()
+    house = PolicyOperator()
     house.days(2)
     raw = house.policy()
     raw["metadata"]["deletionTimestamp"] = "2026-11-22T20:00:00Z"
@@ -73,7 +73,7 @@ def test_a_deleted_policy_deletes_nothing() -> None:
 
 
 def test_rpo_turns_false_while_the_cloud_is_away() -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.days(1)
     house.clouds.error = Unavailable("away")
     house.clock.advance(24 * HOUR)
@@ -98,7 +98,7 @@ def test_rpo_turns_false_while_the_cloud_is_away() -> None:
 
 
 def test_a_backup_that_ends_while_nobody_can_look_counts() -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.days(1)
     house.clock.advance(24 * HOUR)
     house.settle()
@@ -112,7 +112,7 @@ def test_a_backup_that_ends_while_nobody_can_look_counts() -> None:
 
 @pytest.mark.parametrize("mistake", [{"schedule": "61 * * * *"}, {"timeZone": "Mars/One"}])
 def test_rpo_goes_on_under_a_mistake_of_the_spec(mistake: dict[str, str]) -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.days(1)
     house.change(**mistake)
     house.tick()
@@ -124,7 +124,7 @@ def test_rpo_goes_on_under_a_mistake_of_the_spec(mistake: dict[str, str]) -> Non
 
 
 def test_a_new_volume_has_its_time_also_while_nobody_can_look() -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.days(2)
     made_at = house.clock.now()
     house.clouds.found = [*house.clouds.found, volume(4, created_at=made_at)]
@@ -142,7 +142,7 @@ def test_a_new_volume_has_its_time_also_while_nobody_can_look() -> None:
 
 
 def test_a_policy_that_never_could_look_is_late_in_time() -> None:
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
     house.tick()
     assert "RPOMet" not in str(house.status["conditions"])
@@ -158,7 +158,7 @@ def test_a_policy_that_never_could_look_is_late_in_time() -> None:
 
 
 def test_nothing_selected_is_no_success() -> None:
-    house = House(rpo="26h", retention={"keepLast": 2})
+    house = PolicyOperator(rpo="26h", retention={"keepLast": 2})
     house.days(2)
     before = house.status
     house.change(selector={"volumeNames": ["gone-*"]})
@@ -176,7 +176,7 @@ def test_nothing_selected_is_no_success() -> None:
 
 
 def test_a_trigger_waits_for_something_to_back_up() -> None:
-    house = House(selector={"volumeNames": ["gone-*"]}, trigger="now", suspend=True)
+    house = PolicyOperator(selector={"volumeNames": ["gone-*"]}, trigger="now", suspend=True)
     house.settle()
     assert "lastTrigger" not in house.status
     assert house.condition("Stalled") == ("True", "NothingSelected")
@@ -192,7 +192,7 @@ def test_a_trigger_waits_for_something_to_back_up() -> None:
 
 @pytest.mark.parametrize(("selector", "seconds"), [({"volumeIDs": [volume_id(4)]}, 0), ({"volumeNames": ["v4"]}, 120)])
 def test_a_new_policy_finds_a_volume_that_is_newer_than_the_shared_list(selector: dict, seconds: float) -> None:
-    house = House(selector=selector, trigger="now")
+    house = PolicyOperator(selector=selector, trigger="now")
     house.runs.objects.volumes(ProjectKey("team", "openstack", "a"), frozenset())
     house.clouds.found = [*house.clouds.found, volume(4)]
     waited = 0.0
@@ -203,7 +203,7 @@ def test_a_new_policy_finds_a_volume_that_is_newer_than_the_shared_list(selector
 
 
 def test_a_run_whose_volumes_went_away_before_it_made_any_is_missed() -> None:
-    house = House()
+    house = PolicyOperator()
     house.tick()
     house.clock.advance(24 * HOUR)
     house.kube.failing["create"] = Unavailable("away")
@@ -217,7 +217,7 @@ def test_a_run_whose_volumes_went_away_before_it_made_any_is_missed() -> None:
 
 
 def test_a_damaged_backup_is_no_copy_for_the_rpo() -> None:
-    house = House(rpo="30h")
+    house = PolicyOperator(rpo="30h")
     house.days(2)
     house.clock.advance(7 * HOUR)
     house.settle()

@@ -9,7 +9,7 @@ from cinderbank.errors import Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL
 from cinderbank.runs.intents import BACKUP_TAG
-from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import volume, volume_id
 
 DB = ServerFacts(
@@ -20,8 +20,8 @@ BARE = ServerFacts(id=volume_id(103), name="bare", project_id="p")
 OF_DB = {"servers": {"names": ["db-*"]}}
 
 
-def with_servers(**spec: Any) -> House:
-    house = House(**spec)
+def with_servers(**spec: Any) -> PolicyOperator:
+    house = PolicyOperator(**spec)
     house.clouds.nova.cloud.servers = {each.id: each for each in (DB, WEB, BARE)}
     house.settle()
     return house
@@ -104,7 +104,7 @@ def test_retention_keeps_the_last_complete_set(how: str) -> None:
 @pytest.mark.parametrize("listed", [[], [volume(2, status="creating")]], ids=["absent", "creating"])
 @pytest.mark.parametrize("selector", [OF_DB, {"volumeIDs": list(DB.volume_ids)}], ids=["server", "IDs"])
 def test_a_run_includes_a_volume_that_was_created_since_the_volumes_were_listed(selector, listed) -> None:
-    house = House()
+    house = PolicyOperator()
     house.clouds.found = [volume(1), *listed]
     house.settle()
     house.clouds.found = [volume(1), volume(2)]
@@ -115,7 +115,7 @@ def test_a_run_includes_a_volume_that_was_created_since_the_volumes_were_listed(
 
 
 def test_a_shared_volume_describes_the_server_that_has_no_other():
-    house = House(selector=OF_DB, trigger="now")
+    house = PolicyOperator(selector=OF_DB, trigger="now")
     twin = ServerFacts(id=volume_id(104), name="db-2", project_id="p", volume_ids=(volume_id(2),))
     house.clouds.nova.cloud.servers = {DB.id: DB, twin.id: twin}
     house.settle()

@@ -5,7 +5,7 @@ from datetime import datetime
 import pytest
 
 from tests.fixtures.releases import RELEASES, stored
-from tests.unit.controllers.policy.test_reconciler import API, House
+from tests.unit.controllers.policy.test_reconciler import API, PolicyOperator
 from tests.unit.policy.children import volume
 
 CHECKS = f"{API}/bankchecks"
@@ -13,7 +13,7 @@ CHECKS = f"{API}/bankchecks"
 
 def taken_over(release, scenario):
     [state] = [each for each in stored(release, "policies") if each["scenario"] == scenario]
-    house = House()
+    house = PolicyOperator()
     house.kube.objects = state["objects"]
     house.kube._version, house._ids = 10_000, 1000
     house.clock.advance((datetime.fromisoformat(state["time"]) - house.clock.now()).total_seconds())

@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.api.view import VolumeBackupPolicy
 from tests.unit.controllers.policy.test_drill_history import DRILLS, end_drills, with_one_volume
-from tests.unit.controllers.policy.test_reconciler import API, TEMPLATE, House
+from tests.unit.controllers.policy.test_reconciler import API, TEMPLATE, PolicyOperator
 from tests.unit.policy.failing_runs import nights
 
 COPIED = {"spec": TEMPLATE["spec"] | {"copies": [{"bankRef": {"name": "far"}}]}}
@@ -37,7 +37,7 @@ def test_with_copies_retention_deletes_nothing_until_the_field_is_removed(first_
 
 
 def test_with_copies_the_backups_of_a_deleted_volume_do_not_expire():
-    house = House(template=COPIED, retention={"expireGoneAfter": "1d"})
+    house = PolicyOperator(template=COPIED, retention={"expireGoneAfter": "1d"})
     nights(house, 1)
     house.clouds.found.pop()
     nights(house, 3)

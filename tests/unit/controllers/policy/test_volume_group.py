@@ -8,7 +8,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import key_of
 from cinderbank.lineage import GROUP_TAG
 from cinderbank.model import FINALIZER
-from tests.unit.controllers.policy.test_reconciler import POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_stored_policies import taken_over
 from tests.unit.policy.children import volume_id
 
@@ -28,7 +28,7 @@ def with_groups(house, members, snapshots=None):
 )
 def test_a_group_is_backed_up_as_a_set_that_is_not_called_one_moment(consistency, ready):
     members = [volume_id(1), volume_id(3)]
-    house = with_groups(House(selector=None, group={"groupID": GROUP, "consistency": consistency}), members)
+    house = with_groups(PolicyOperator(selector=None, group={"groupID": GROUP, "consistency": consistency}), members)
     house.days(1)
     specs = [each["spec"] for each in house.children()]
     assert [(it["source"]["volumeID"], it["set"]["size"], it["tags"][GROUP_TAG]) for it in specs] == [

@@ -34,7 +34,7 @@ class Kube(FakeKube):
         return super().get(path)
 
 
-class Team:
+class PopulatorNamespace:
     """A namespace with a populator, which is told of each change as by the watches."""
 
     def __init__(self):
@@ -100,7 +100,7 @@ class Team:
 
 @pytest.fixture
 def team():
-    return Team()
+    return PopulatorNamespace()
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from tests.fakes.bank import Session
 from tests.fakes.devices import FakeDevices
 from tests.fakes.transfers import FakeTransfers
 from tests.unit.controllers.context.test_orphans import VOLUME
-from tests.unit.controllers.runs.test_run_queue import SPEC, Team
+from tests.unit.controllers.runs.test_run_queue import SPEC, QueueingOperator
 
 SLOTS, VOLUMES = 8, 12
 OF_THE_BANK = frozenset({"bank.observe", "beat", "find", "find_chunks", "previous"})
@@ -31,7 +31,7 @@ RESTORE = {
 }
 
 
-class Fleet(Team):
+class Fleet(QueueingOperator):
     def __init__(self, kind: str, transport: str, volumes: int = VOLUMES, release_seconds: float = 6.0) -> None:
         self.jobs: dict[Key, FakeTransfers] = defaultdict(self._job)
         self.release_seconds = release_seconds

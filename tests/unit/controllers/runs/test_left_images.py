@@ -7,7 +7,7 @@ from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.runs.intents import LATE_SECONDS
-from tests.unit.controllers.context.test_orphans import BACKUP, NOTES, VOLUME, House
+from tests.unit.controllers.context.test_orphans import BACKUP, NOTES, VOLUME, NamespaceWithBackup
 
 PATH = object_path(VOLUME_RESTORE, "team", "back")
 
@@ -30,7 +30,7 @@ def delete_restore(house):
 @pytest.fixture
 def house():
     """Has a restore in ImageInUse."""
-    house = House()
+    house = NamespaceWithBackup()
     house.kube.has_any = lambda *_: False
     house.run(until="Completed")
     house.transfers.attempts.clear()

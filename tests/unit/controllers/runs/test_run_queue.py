@@ -16,12 +16,12 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.transfers import FakeTransfers
-from tests.unit.controllers.context.test_orphans import BACKUP, House
+from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
 
 SPEC: Any = BACKUP["spec"]
 
 
-class Team(House):
+class QueueingOperator(NamespaceWithBackup):
     """An operator with two transfer slots. Waiting objects get a tick only when they are woken."""
 
     def __init__(self, backups: int) -> None:
@@ -81,7 +81,7 @@ class Team(House):
 
 @pytest.mark.parametrize("restart_in", ["", "Queued", "Imaging", "CleaningUp"])
 def test_backups_create_nothing_before_their_turn_and_the_oldest_comes_first(restart_in: str) -> None:
-    team = Team(7)
+    team = QueueingOperator(7)
     team.work(until=lambda: restart_in in team.phases())
     team.restart()
     team.work()
@@ -91,7 +91,7 @@ def test_backups_create_nothing_before_their_turn_and_the_oldest_comes_first(res
 
 
 def test_the_status_has_the_position_and_a_waiting_backup_can_be_canceled() -> None:
-    team = Team(4)
+    team = QueueingOperator(4)
     *_, third, fourth = team.keys
     team.work(until=lambda: team.phases()[3] == "Queued")
     assert "position 2 in the queue" in str(team.raw(fourth)["status"]["conditions"])
@@ -103,14 +103,14 @@ def test_the_status_has_the_position_and_a_waiting_backup_can_be_canceled() -> N
 
 
 def test_backups_that_cannot_begin_let_the_next_ones_pass() -> None:
-    team = Team(4)
+    team = QueueingOperator(4)
     team.cloud.faults.fail_next("create_snapshot", OverQuota("too large"), times=2)
     team.work()
     assert (set(team.begun[:2]), team.most) == (set(team.keys[2:]), 2)
 
 
 def test_other_namespaces_and_other_banks_do_not_wait() -> None:
-    team = Team(3)
+    team = QueueingOperator(3)
     team.add(VOLUME_BACKUP, SPEC, "others")
     team.add(VOLUME_BACKUP, {**SPEC, "bankRef": {"name": "second"}})
     team.work()
@@ -118,7 +118,7 @@ def test_other_namespaces_and_other_banks_do_not_wait() -> None:
 
 
 def test_restores_take_turns_too_but_not_behind_backups() -> None:
-    team = Team(7)
+    team = QueueingOperator(7)
     team.work(until=lambda: team.phases()[0] == "Completed")
     spec = {"source": {"backupRef": {"name": "n0"}}, "cloudCredentialsRef": SPEC["cloudCredentialsRef"]}
     first, _, third = (team.add(VOLUME_RESTORE, spec) for _ in range(3))
@@ -128,13 +128,13 @@ def test_restores_take_turns_too_but_not_behind_backups() -> None:
 
 
 def test_backups_with_a_lasting_conflict_let_the_next_ones_pass() -> None:
-    team = Team(3)
+    team = QueueingOperator(3)
     team.cloud.faults.fail_next("create_snapshot", Conflict("the volume is being migrated"), times=10_000)
     team.work(until=lambda: team.phases()[2] == "Snapshotting")
 
 
 def test_a_backup_whose_status_cannot_be_read_gives_its_turn_back() -> None:
-    team = Team(3)
+    team = QueueingOperator(3)
     first, _, third = team.keys
     team.work(until=lambda: first in team.begun)
     team.raw(first)["status"]["backupID"] = 7
@@ -144,7 +144,7 @@ def test_a_backup_whose_status_cannot_be_read_gives_its_turn_back() -> None:
 
 
 def test_the_time_in_the_queue_does_not_count_for_the_timeout_of_a_given_snapshot() -> None:
-    team = Team(2)
+    team = QueueingOperator(2)
     volume = SPEC["source"]["volumeID"]
     with patch.object(team.cloud, "new_id", return_value="99999999-2222-4333-8444-555555555555"):
         given = FakeCinder(team.cloud).create_snapshot(volume, name="mine", description="", metadata={})

@@ -15,9 +15,9 @@ from cinderbank.kube import jobs
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from tests.fixtures.namespace import condition
-from tests.unit.controllers.context.test_orphans import BACKUP, PATH, House
+from tests.unit.controllers.context.test_orphans import BACKUP, PATH, NamespaceWithBackup
 from tests.unit.jobs.test_processes import ACCESS
-from tests.unit.kube.test_jobs import JOB, KEY, PODS, REQUEST, Cluster
+from tests.unit.kube.test_jobs import JOB, KEY, PODS, REQUEST, KubeWithPodTemplate
 
 
 def warn(cluster, about, note):
@@ -60,7 +60,7 @@ def test_a_pod_that_never_starts_is_named_steadily_and_given_up(words, monkeypat
     monkeypatch.setattr(
         jobs, "time", SimpleNamespace(monotonic=time.monotonic, sleep=lambda _: None)
     )  # Jobs end at once
-    house, cluster, stalled = House(), Cluster(), []
+    house, cluster, stalled = NamespaceWithBackup(), KubeWithPodTemplate(), []
     runner = jobs.KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None, clock=lambda: house.clock.now().timestamp())
     with closing(runner):
         house.transfers = runner.of(KEY, ACCESS)
@@ -80,7 +80,7 @@ def test_a_pod_that_never_starts_is_named_steadily_and_given_up(words, monkeypat
 
 
 def test_without_the_right_to_list_events_the_job_is_named():
-    class Strict(Cluster):
+    class Strict(KubeWithPodTemplate):
         def list_all(self, path, *selectors):
             if path.endswith("/events"):
                 raise Forbidden("events is forbidden")
@@ -92,7 +92,7 @@ def test_without_the_right_to_list_events_the_job_is_named():
 
 
 def test_a_suspended_job_is_a_queue():
-    house, cluster = House(), Cluster()
+    house, cluster = NamespaceWithBackup(), KubeWithPodTemplate()
     with closing(jobs.KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None)) as runner:
         house.transfers = runner.of(KEY, ACCESS)
         house.run(until="Transferring")
@@ -107,7 +107,7 @@ def no_bank(namespace, name):
 
 @pytest.mark.parametrize("reason", ["BankNotFound", "SecretNotFound"])
 def test_the_cloud_is_cleaned_without_bank_or_secret(reason):
-    house = House()
+    house = NamespaceWithBackup()
     house.run(until="Transferring")
     house.context.open_bank, house.has_secrets = no_bank, reason == "BankNotFound"
     for raw in ticks(house, 5):
@@ -121,7 +121,7 @@ def test_the_cloud_is_cleaned_without_bank_or_secret(reason):
 
 
 def test_a_restore_needs_neither_the_clean_up_of_its_backup_nor_a_bank_that_it_has_read():
-    house, path = House(), object_path(VOLUME_RESTORE, "team", "back")
+    house, path = NamespaceWithBackup(), object_path(VOLUME_RESTORE, "team", "back")
     house.run(until="CleaningUp")
     spec = {"source": {"backupRef": {"name": "nightly"}}, "cloudCredentialsRef": BACKUP["spec"]["cloudCredentialsRef"]}
     raw = house.kube.put(

@@ -26,7 +26,7 @@ def copy(bank, phase):
     return {"bank": bank, "backupID": BACKUP, "phase": phase, "reason": phase, "message": ""}
 
 
-class Cluster:
+class ClusterWithOldBackup:
     """A VolumeBackup of version 0.1.0 with these copies. Its cloud cannot be opened."""
 
     def __init__(self, raw, *copies):
@@ -54,7 +54,7 @@ class Cluster:
 
 @pytest.mark.parametrize("copies", [(), (copy("far", "Completed"), copy("near", "Completed"))])
 def test_a_completed_backup_is_ready_but_not_copied(copies):
-    cluster = Cluster(COMPLETED, *copies)
+    cluster = ClusterWithOldBackup(COMPLETED, *copies)
     assert has_outdated_copy_status(cluster.raw)
     backup = cluster.reconcile()
     assert (backup.holds("Ready"), backup.holds("Copied")) == (True, False)
@@ -66,21 +66,21 @@ def test_a_completed_backup_is_ready_but_not_copied(copies):
 
 
 def test_a_copy_in_progress_loses_its_job_and_its_entry():
-    cluster = Cluster(COMPLETED, copy("far", "Completed"), copy("near", "Copying"))
+    cluster = ClusterWithOldBackup(COMPLETED, copy("far", "Completed"), copy("near", "Copying"))
     backup = cluster.reconcile()
     assert cluster.ended_jobs == [key_of(cluster.raw)]
     assert [each.bank for each in backup.status.copies] == ["far"]
 
 
 def test_a_running_backup_keeps_its_job_and_the_condition():
-    cluster = Cluster(RUNNING)
+    cluster = ClusterWithOldBackup(RUNNING)
     backup = cluster.reconcile()
     assert backup.condition("Ready").reason == "SecretNotFound", "the backup has written its own status"
     assert (backup.condition("Copied").reason, cluster.ended_jobs) == ("CopiesNotSupported", [])
 
 
 def test_the_condition_goes_with_the_field_and_the_list_of_copies_stays():
-    cluster = Cluster(COMPLETED, copy("far", "Completed"))
+    cluster = ClusterWithOldBackup(COMPLETED, copy("far", "Completed"))
     cluster.reconcile()
     cluster.kube.merge_patch(PATH, {"spec": {"copies": None}})
     backup = cluster.reconcile()

@@ -26,7 +26,7 @@ def claim(number, **spec):
     return {"metadata": metadata, "spec": {"dataSourceRef": SOURCE, **spec}}
 
 
-class Server:
+class PvcApiServer:
     """Has `count` claims at the version 100, of which only the first is not bound."""
 
     def __init__(self, count=1):
@@ -51,7 +51,7 @@ class Server:
 
 
 def test_it_lists_once_and_continues_where_it_was():
-    server, seen = Server(), []
+    server, seen = PvcApiServer(), []
     watch = PvcWatch(server, "", lambda is_gone, raw: seen.append((is_gone, raw["kind"], raw["metadata"]["name"])))
     server.events = [
         ("ADDED", claim(101)),
@@ -71,7 +71,7 @@ def test_it_lists_once_and_continues_where_it_was():
 
 @pytest.mark.parametrize(("error", "logs"), [(Forbidden("403"), False), (ValueError("half a line"), True)])
 def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, logs):
-    server = Server()
+    server = PvcApiServer()
     watch, server.error = PvcWatch(server, "team", lambda *_: None), error
     with caplog.at_level(logging.INFO):
         assert [watch.follow(), watch.follow(), watch.is_current] == [
@@ -87,7 +87,7 @@ def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, lo
 
 
 def test_a_failure_is_reported_when_the_watch_no_longer_counts_as_current():
-    server = Server()
+    server = PvcApiServer()
     reports = []
     watch = PvcWatch(server, "", lambda *_: None, lambda: reports.append(watch.is_current))
     watch.follow()  # its version has expired, which is no failure
@@ -98,7 +98,7 @@ def test_a_failure_is_reported_when_the_watch_no_longer_counts_as_current():
 
 
 def test_a_new_cluster_without_events_is_watched(monkeypatch):
-    server = Server(count=0)
+    server = PvcApiServer(count=0)
     server.watch = lambda path, version, seconds: iter(())
     watch = PvcWatch(server, "", lambda *_: None)
     monkeypatch.setattr("time.monotonic", lambda: 0.0)
@@ -111,7 +111,7 @@ def test_a_new_cluster_without_events_is_watched(monkeypatch):
 def test_of_many_claims_only_those_that_wait_take_memory():
     woken = []
     populator = Populator(FakeContext(), woken.append, lambda namespace: True)
-    watch = PvcWatch(Server(10_000), "", lambda is_gone, raw: populator.see(raw))
+    watch = PvcWatch(PvcApiServer(10_000), "", lambda is_gone, raw: populator.see(raw))
     watch.follow()
     tracemalloc.start()
     try:
