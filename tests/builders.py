@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest
+from cinderbank.backup.steps import BackupObserved, BackupRequest, BackupState
 from cinderbank.facts import (
     GIB,
     BackupId,
@@ -18,7 +18,7 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import PlacementReason, VolumePlacement
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import RestoreObserved, RestoreRequest, RestoreState
 from cinderbank.runs.state import Record, RunIdentity, StepIntent, Transport
 from tests.fakes.backups import describe
 from tests.fakes.clock import START
@@ -40,12 +40,12 @@ def restore_request(**changes: Any) -> RestoreRequest:
 
 
 def backup_record(**changes: Any) -> Record:
-    record = Record(identity(has_finalizer=False), backup_request(), BackupMemory())
+    record = Record(identity(has_finalizer=False), backup_request(), BackupState())
     return replace(record, **changes)
 
 
 def restore_record(**changes: Any) -> Record:
-    record = Record(identity(has_finalizer=False), restore_request(), RestoreMemory())
+    record = Record(identity(has_finalizer=False), restore_request(), RestoreState())
     return replace(record, **changes)
 
 
@@ -77,9 +77,9 @@ def seen(step: str, *, at: datetime = LONG_AGO, tries: int = 1) -> StepIntent:
     return StepIntent(step, at, tries, resource_id=step, seen=True)
 
 
-def memory(*intents: StepIntent, **changes: Any) -> BackupMemory:
+def state(*intents: StepIntent, **changes: Any) -> BackupState:
     """Of a backup whose source is pinned, whose session is open and which travels as Raw."""
-    known = BackupMemory(
+    known = BackupState(
         backup_id=BACKUP_ID,
         site="site-a",
         started_at=LONG_AGO,
@@ -90,9 +90,9 @@ def memory(*intents: StepIntent, **changes: Any) -> BackupMemory:
     return replace(known, **changes)
 
 
-def snapshotted(*intents: StepIntent, **changes: Any) -> BackupMemory:
+def snapshotted(*intents: StepIntent, **changes: Any) -> BackupState:
     """Of a backup whose snapshot has been available."""
-    known = memory(seen("snapshot"), *intents, snapshot_taken_at=LONG_AGO, size_bytes=GIB)
+    known = state(seen("snapshot"), *intents, snapshot_taken_at=LONG_AGO, size_bytes=GIB)
     return replace(known, **changes)
 
 
@@ -100,7 +100,7 @@ def backup_observed(**changes: Any) -> BackupObserved:
     observed = BackupObserved(
         identity=identity(),
         request=backup_request(),
-        memory=memory(),
+        state=state(),
         now=START,
         source=volume(),
         bank=BankFacts(intent=True),
@@ -123,9 +123,9 @@ def found_backup(**changes: Any) -> BackupDescription:
     return replace(found, **changes)
 
 
-def restore_memory(*intents: StepIntent, **changes: Any) -> RestoreMemory:
+def restore_state(*intents: StepIntent, **changes: Any) -> RestoreState:
     """Of a restore that has found its backup, told the bank that it reads, and travels as Raw."""
-    known = RestoreMemory(
+    known = RestoreState(
         backup_id=BACKUP_ID,
         site="site-a",
         source=volume(),
@@ -139,5 +139,5 @@ def restore_memory(*intents: StepIntent, **changes: Any) -> RestoreMemory:
 
 
 def restore_observed(**changes: Any) -> RestoreObserved:
-    observed = RestoreObserved(identity=identity(), request=restore_request(), memory=restore_memory(), now=START)
+    observed = RestoreObserved(identity=identity(), request=restore_request(), state=restore_state(), now=START)
     return replace(observed, **changes)

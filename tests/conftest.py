@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, settings
 from tests import nightly, tiers
 
 TESTS = Path(__file__).parent
-ON_THE_RIG = ("contract", "integration", "e2e")
+ON_THE_TEST_ENV = ("contract", "integration", "e2e")
 NIGHTLY = os.environ.get("CINDERBANK_NIGHTLY") == "1"
 FORBIDS_SKIPS = "1" in map(os.environ.get, ("CINDERBANK_NO_SKIPS", "CINDERBANK_RING_REQUIRED"))
 """The second name is that of version 0.4.0."""
@@ -57,7 +57,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         item.add_marker(getattr(pytest.mark, folder))
         if shares_a_fixture(item):
             item.add_marker(pytest.mark.xdist_group(str(item.path.relative_to(TESTS))))
-        if folder in ON_THE_RIG and item.get_closest_marker("timeout") is None:
+        if folder in ON_THE_TEST_ENV and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(1200))
 
 

@@ -31,7 +31,7 @@ def pytest(*words: str) -> list[str]:
     return ["-m", "pytest", "-q", "--timeout=0", "--durations=5", *words]
 
 
-WITHOUT_RIG = {
+WITHOUT_TEST_ENV = {
     "model": [
         "-m",
         "tests.model",
@@ -98,7 +98,7 @@ ALONE = {
     "waits": pytest("-m", "nightly", "tests/integration/test_kubernetes_jobs.py", "tests/e2e/test_images_on_ceph.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
-    "swaps": pytest("-s", "tests/e2e/test_swap_races.py"),
+    "swaps": pytest("-s", "tests/e2e/test_rollback_races.py"),
     "devices": pytest(
         "-s", "tests/e2e/test_pvc_lifecycle.py", "tests/e2e/test_policy_rollback.py", "tests/e2e/test_devices.py"
     ),
@@ -132,7 +132,7 @@ ALONE = {
 
 
 NAMED_PATHS = [
-    word for words in (WITHOUT_RIG | SIDE_BY_SIDE | ALONE).values() for word in words if word.startswith("tests/")
+    word for words in (WITHOUT_TEST_ENV | SIDE_BY_SIDE | ALONE).values() for word in words if word.startswith("tests/")
 ]
 
 
@@ -147,8 +147,8 @@ VARIANTS = {
     "e2e": variants_of("e2e", *suites.SIDE_BY_SIDE),
     "e2e-alone": variants_of("e2e-alone"),
 }
-PARTS = WITHOUT_RIG | SIDE_BY_SIDE | VARIANTS | ALONE
-NEEDS_RIG = PARTS.keys() - WITHOUT_RIG.keys()
+PARTS = WITHOUT_TEST_ENV | SIDE_BY_SIDE | VARIANTS | ALONE
+NEEDS_TEST_ENV = PARTS.keys() - WITHOUT_TEST_ENV.keys()
 
 
 def has_part(path: Path, marks: Set[str]) -> bool:
@@ -173,13 +173,18 @@ def main(chosen: list[str]) -> int:
         "CINDERBANK_TWO_SITES_SECONDS": str(TWO_SITES_SECONDS),
     }
 
-    def rig(*arguments: str) -> bool:
-        return subprocess.run([*suites.RIG, *arguments], cwd=CLONE, env=environment, check=False).returncode == 0
+    def test_env(*arguments: str) -> bool:
+        return (
+            subprocess.run(
+                [*suites.ENVIRONMENT_COMMAND, *arguments], cwd=CLONE, env=environment, check=False
+            ).returncode
+            == 0
+        )
 
     def run_part(name: str) -> Result:
-        is_ready = name not in VARIANTS | ALONE or rig("up")
+        is_ready = name not in VARIANTS | ALONE or test_env("up")
         # Adding Barbican restarts a Cinder, which would disturb the tests that run in parallel.
-        if not is_ready or (name in VARIANTS and not rig("up", "--only", "barbican")):
+        if not is_ready or (name in VARIANTS and not test_env("up", "--only", "barbican")):
             return Result(name, has_passed=False, remark="not run, because the test environment did not start")
         own = {"CINDERBANK_NIGHTLY_PART": name} if name in SIDE_BY_SIDE else {}
         # The sweeps keep their usual sizes, because other parts run the larger ones.
@@ -188,17 +193,17 @@ def main(chosen: list[str]) -> int:
         return result
 
     names = [name for name in PARTS if name in chosen or not chosen]
-    if NEEDS_RIG & set(names):
-        rig("preflight", "nightly")  # only tells: `up` refuses what cannot work
-    starts_rig = bool(NEEDS_RIG & set(names)) and not rig("status", "--quiet")
-    results = [run_part(name) for name in names if name in WITHOUT_RIG]
+    if NEEDS_TEST_ENV & set(names):
+        test_env("preflight", "nightly")  # only tells: `up` refuses what cannot work
+    starts_test_env = bool(NEEDS_TEST_ENV & set(names)) and not test_env("status", "--quiet")
+    results = [run_part(name) for name in names if name in WITHOUT_TEST_ENV]
     if sharing := [name for name in names if name in SIDE_BY_SIDE]:
-        rig("up")  # if this fails, so does each part
+        test_env("up")  # if this fails, so does each part
         with ThreadPoolExecutor(AT_ONCE) as pool:
             results += pool.map(run_part, sharing)
     results += [run_part(name) for name in names if name in VARIANTS | ALONE]
-    if starts_rig:
-        rig("down")
+    if starts_test_env:
+        test_env("down")
     return suite_output.report("part", results, time.monotonic() - began)
 
 

@@ -26,7 +26,7 @@ ON_ALL_CORES = ["-n", "auto", "--maxprocesses", "8", "--dist", "worksteal"]
 SIDE_BY_SIDE = ["-n", "3", "--dist", "loadgroup"]
 """Most of a test on real services is waiting for Cinder, so two cores keep three of them going."""
 SLOWEST = "--durations=10"
-RIG = [sys.executable, "-m", "tests.environment"]
+ENVIRONMENT_COMMAND = [sys.executable, "-m", "tests.environment"]
 
 
 def pytest(suite: str, *options: str) -> list[str]:
@@ -54,7 +54,7 @@ SUITES = {
     "unit": Suite([pytest("unit", *ON_ALL_CORES)]),
     "crash": Suite([pytest("crash")]),
     "life": Suite([pytest("life")]),
-    "rig": Suite([[*RIG, "up"]]),
+    "rig": Suite([[*ENVIRONMENT_COMMAND, "up"]]),
     "integration": Suite([pytest("integration", SLOWEST)], ("rig",)),
     "contract": Suite([pytest("contract", SLOWEST, *SIDE_BY_SIDE)], ("rig", "core", "unit")),
     "e2e": Suite([pytest("e2e", SLOWEST, *SIDE_BY_SIDE)], ("rig", "integration", "contract")),
@@ -64,7 +64,7 @@ SUITES = {
     # Beside the two suites above, which mostly wait.
     "extended": Suite([pytest("extended", *ON_ALL_CORES)], ("core", "e2e")),
     "sweeps": Suite([pytest("sweeps", *ON_ALL_CORES)], ("core", "unit", "e2e", "extended")),
-    "rights": Suite([[sys.executable, "-m", "tests.rights"]], ("rig", "integration", "e2e", "e2e-alone", "pods")),
+    "rights": Suite([[sys.executable, "-m", "tests.permissions"]], ("rig", "integration", "e2e", "e2e-alone", "pods")),
 }
 """Each is listed after those that it waits for."""
 
@@ -102,10 +102,16 @@ def main(chosen: list[str]) -> int:
     began = time.monotonic()
     if any("rig" in SUITES[name].after for name in names):
         names = [*names, "rig"]
-    if "rig" in names and subprocess.run([*RIG, "preflight", "test-real"], cwd=CLONE, check=False).returncode:
+    if (
+        "rig" in names
+        and subprocess.run([*ENVIRONMENT_COMMAND, "preflight", "test-real"], cwd=CLONE, check=False).returncode
+    ):
         print("`make test` needs no test environment.", file=sys.stderr)
         return 2
-    starts_rig = "rig" in names and subprocess.run([*RIG, "status", "--quiet"], cwd=CLONE, check=False).returncode != 0
+    starts_test_env = (
+        "rig" in names
+        and subprocess.run([*ENVIRONMENT_COMMAND, "status", "--quiet"], cwd=CLONE, check=False).returncode != 0
+    )
     futures: dict[str, Future[Result]] = {}
     ended = threading.Event()
 
@@ -130,9 +136,9 @@ def main(chosen: list[str]) -> int:
             results = [each.result() for each in futures.values()]
         finally:
             ended.set()  # after Ctrl-C no further suite starts
-    if starts_rig and futures["rig"].result().has_passed:
+    if starts_test_env and futures["rig"].result().has_passed:
         results.append(Result("rig down"))
-        run(results[-1], [*RIG, "down"], environment())
+        run(results[-1], [*ENVIRONMENT_COMMAND, "down"], environment())
     return report("suite", results, time.monotonic() - began)
 
 

@@ -125,7 +125,9 @@ def run_operator(settings: Settings) -> int:
         api = connect(
             settings.kube_connect_timeout_seconds,
             settings.kube_read_timeout_seconds,
-            pool_size=settings.max_concurrent_ticks + 8 + 2 * len(settings.namespaces),  # each ListWatch holds one
+            pool_size=settings.max_concurrent_reconciliations
+            + 8
+            + 2 * len(settings.namespaces),  # each ListWatch holds one
         )
         lease = None
         if is_in_pod():
@@ -182,7 +184,7 @@ class Operator:
         self._event_order = EventOrder()
         self._paused_applications = PausedApplications()
         self._queue: WorkQueue[Key] = WorkQueue(
-            settings.max_concurrent_ticks, lambda key: key.namespace, goes_on_at_once=self._may_go_ahead
+            settings.max_concurrent_reconciliations, lambda key: key.namespace, goes_on_at_once=self._may_go_ahead
         )
         self._context = context = self._make_context(api)
         self._recent_reads = RecentReads(self._event_order)
@@ -221,7 +223,7 @@ class Operator:
             _Observer(self._paused_applications.forget, self._paused_applications.see),
             _Observer(cluster_banks.forget, cluster_banks.see),
             _Observer(self._bank_gauges.forget, self._bank_gauges.see),
-            _Observer(context.claim_restores.forget, context.claim_restores.see),
+            _Observer(context.pvc_restores.forget, context.pvc_restores.see),
             _Observer(rollbacks.forget, rollbacks.see),
             _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
@@ -234,12 +236,12 @@ class Operator:
             api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace
         )
         self._workers: Workers[Key] = Workers(
-            self._queue, self._process_key, settings.max_concurrent_ticks, context.metrics.error
+            self._queue, self._process_key, settings.max_concurrent_reconciliations, context.metrics.error
         )
         self._periodic_tasks = {
             ORPHANS_TASK.name: VanishedRuns(context, backups.ledger).clean,
             "running": ActiveRunPublisher(
-                api, own_namespace(), context.inventory, context.claim_restores.count_swapping, cluster_banks.parents
+                api, own_namespace(), context.inventory, context.pvc_restores.count_rolling_back, cluster_banks.parents
             ).publish,
         }
         for name in self._periodic_tasks:
@@ -376,7 +378,7 @@ class Operator:
         if pvc.namespace != self._context.devices.namespace:
             self._cluster_banks.wake_all()
         self._populator.see(raw)
-        for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
+        for key, peer in self._context.pvc_restores.of_pvc(pvc.namespace, pvc.name).items():
             if not peer.is_final or peer.is_deleting:  # with onDelete Delete, it waits for the end of the PVC
                 self._resting_restores.forget(key)
                 self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
@@ -517,12 +519,12 @@ class Operator:
             cloud_requests_per_second=settings.cloud_requests_per_second,
             retry_seconds=settings.blocked_retry_seconds,
             left=OrphanCleaner(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
-            turns=RunQueue(transfer_slots, self._queue.wake, self._has_teams),
+            run_queue=RunQueue(transfer_slots, self._queue.wake, self._has_teams),
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
             ceph_clusters=settings.ceph_clusters,
-            claim_restores=RestoreIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
+            pvc_restores=RestoreIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             started_at=clock.now(),
         )
 

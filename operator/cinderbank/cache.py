@@ -56,13 +56,13 @@ class Cache[K: Hashable, V]:
         with self._lock:
             return [*self._values.values()]
 
-    def shrink(self, weight: Callable[[V], int], most: int) -> None:
+    def shrink(self, weight: Callable[[V], int], maximum: int) -> None:
         """Evict and close the heaviest values until their total weight is within the limit."""
         with self._lock:
             weights = sorted((weight(value), number, key) for number, (key, value) in enumerate(self._values.items()))
             total = sum(each for each, _, _ in weights)
             dropped = []
-            while total > most:
+            while total > maximum:
                 heaviest, _, key = weights.pop()
                 total -= heaviest
                 dropped.append(self._values.pop(key))

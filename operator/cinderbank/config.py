@@ -23,6 +23,9 @@ _LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
 Namespace = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
 RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={ROLE_PATTERN[1:]}")]
 
+_VARIABLE_NAMES = {"max_concurrent_reconciliations": "MAX_CONCURRENT_TICKS"}
+"""The variables that are not named after their field."""
+
 LogFormat = Literal["json", "text"]
 LogLevel = Literal["debug", "info", "warning", "error"]
 DEFAULT_CLOUD_REQUESTS_PER_SECOND = 10
@@ -65,7 +68,7 @@ class Settings(BaseModel):
     """Address on which /healthz, /readyz and /metrics are served. `::` means every IPv6 and IPv4 address."""
     listen_port: int = Field(default=8080, ge=0, le=65_535)
     """Port on which /healthz, /readyz and /metrics are served. The value 0 selects any free port."""
-    max_concurrent_ticks: int = Field(default=8, ge=1, le=64)
+    max_concurrent_reconciliations: int = Field(default=8, ge=1, le=64)
     """Maximum number of concurrent reconciliations. Each uses one thread and a few API calls. Volume data is
     transferred by jobs, which do not count toward this limit."""
     job_runner: Literal["auto", "kubernetes", "processes"] = "auto"
@@ -159,7 +162,7 @@ def installed_version() -> str:
 
 
 def env_variable_name(field: str) -> str:
-    return ENV_PREFIX + field.upper()
+    return ENV_PREFIX + _VARIABLE_NAMES.get(field, field.upper())
 
 
 def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:

@@ -142,13 +142,13 @@ MANUAL_ACTION_REASONS = frozenset(
 """Reasons of errors that are retried, but hardly ever go away before someone has corrected something."""
 
 
-def needs_human(reason: str, *, retryable: bool) -> bool:
+def requires_user(reason: str, *, retryable: bool) -> bool:
     """Return whether this error sets the condition Stalled, so that Flux and Argo CD do not wait for a timeout."""
     return not retryable or reason in MANUAL_ACTION_REASONS or reason == BrokenInvariant.default_reason
 
 
-def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
-    return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+def format_names(names: Collection[str], between: str = ", ", maximum: int = 10) -> str:
+    return between.join([*names][:maximum]) + (f" and {len(names) - maximum} more" if len(names) > maximum else "")
 
 
 def format_count(count: int, noun: str) -> str:

@@ -7,7 +7,7 @@ Cinder, and images in bytes, as in Glance. Times are in UTC and have a time zone
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import NamedTuple, NewType
+from typing import ClassVar, NamedTuple, NewType
 
 from cinderbank.errors import CinderbankError
 
@@ -197,8 +197,8 @@ class Device:
     """A volume that a job gets as a block device."""
 
     volume_id: VolumeId
-    claim: str
-    """The PersistentVolumeClaim, in the operator's namespace."""
+    pvc: str = field(metadata={"alias": "claim"})
+    """The PersistentVolumeClaim, in the operator's namespace. The alias is its key in the job file."""
     size_bytes: int
     encrypted: bool = False
     """True if Cinder encrypts the volume. The device has the plain text."""
@@ -206,6 +206,7 @@ class Device:
     clone_of: VolumeId | None = None
     """Set if the volume is a clone of that volume, so that a restore writes only what differs."""
     LIBRARY_BYTES = 0
+    __pydantic_config__: ClassVar = {"serialize_by_alias": True}
 
     def secrets(self) -> list[str]:
         return []
@@ -248,12 +249,12 @@ NOT_ENCRYPTED = "ManifestNotEncrypted"
 
 @dataclass(frozen=True, slots=True)
 class BankFacts:
-    """The state of one backup in a bank: whether its intent, manifest, commit record (`sealed`) and tombstone exist."""
+    """The state of one backup in a bank: whether its intent, manifest, commit record (`committed`) and tombstone exist."""
 
     intent: bool = False
     manifest: bool = False
     """For a committed backup, only the manifest that the commit record names counts."""
-    sealed: bool = False
+    committed: bool = False
     has_tombstone: bool = False
     manifest_digest: str | None = None
     """`sha256:<hex>` of the manifest object, if there is one."""
@@ -289,7 +290,7 @@ class ChunkPresence:
     """The error of the first missing chunk, which also says whether the damage was recorded in the bank."""
 
     @property
-    def is_whole(self) -> bool:
+    def is_intact(self) -> bool:
         return self.looked == self.total and not self.missing and not self.problem
 
 

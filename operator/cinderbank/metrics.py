@@ -171,10 +171,10 @@ class Metrics(Collector):
         self._errors = self._counter(
             "errors", "Errors of custom resources by reason. A repeated error counts each time.", "reason"
         )
-        self.ticks = self._counter(
+        self.reconciliations = self._counter(
             "ticks", "Reconciliations by kind and result (ok, retryable, failed).", "kind", "result"
         )
-        self.tick_seconds = self._histogram(
+        self.reconciliation_seconds = self._histogram(
             "tick_duration_seconds", "Duration of a reconciliation by kind.", "kind", RECONCILE_BUCKETS_SECONDS
         )
         self.status_writes = self._counter(

@@ -42,18 +42,18 @@ def decode_head(head: bytes) -> str:
     return _decode(head, "replace")
 
 
-def _read_limited(path: Path, most_bytes: int) -> bytes:
+def _read_limited(path: Path, max_bytes: int) -> bytes:
     """Read a file or a pipe. Raise InvalidSpec if it is too large, or OSError."""
     with path.open("rb") as file:
-        content = file.read(most_bytes + 1)
-    if len(content) > most_bytes:
-        raise InvalidSpec(f"{path} is longer than {most_bytes} bytes; is it the right file?")
+        content = file.read(max_bytes + 1)
+    if len(content) > max_bytes:
+        raise InvalidSpec(f"{path} is longer than {max_bytes} bytes; is it the right file?")
     return content
 
 
-def read_text(path: Path, most_bytes: int) -> str:
+def read_text(path: Path, max_bytes: int) -> str:
     """Read and decode a text file. Raise InvalidSpec if it is too large or cannot be decoded, or OSError."""
-    return decode_text(_read_limited(path, most_bytes), str(path))
+    return decode_text(_read_limited(path, max_bytes), str(path))
 
 
 def read_pem(path: Path) -> bytes:

@@ -121,9 +121,9 @@ class _LimitedLoader(yaml.SafeLoader):
         return found
 
 
-def read_document(path: Path, most_bytes: int) -> str:
+def read_document(path: Path, max_bytes: int) -> str:
     """Return the text of a YAML or *.json file, for `load` or `load_as_text`. Raises InvalidSpec, OSError."""
-    text = read_text(path, most_bytes)
+    text = read_text(path, max_bytes)
     if path.suffix != ".json" or not text.strip():
         return text
     try:

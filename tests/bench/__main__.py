@@ -19,6 +19,7 @@ from tests.bench import (
     ceph,
     cluster,
     commands,
+    daily_backups,
     delta,
     far,
     files,
@@ -29,7 +30,6 @@ from tests.bench import (
     jobs,
     locks,
     memory,
-    nights,
     page,
     path,
     peers,
@@ -55,7 +55,7 @@ QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "headline": headline.run,
-    "nights": nights.run,
+    "nights": daily_backups.run,
     "locks": locks.run,
     "files": files.run,
     "far": far.run,

@@ -46,12 +46,12 @@ from tests.unit.policy.children import volume_id
 
 UNFINISHED = 100
 """So many wait, and so many fail."""
-OWN_COUNTS = TICKS, WRITES = "ticks", "status writes"
+OWN_COUNTS = RECONCILIATIONS, WRITES = "ticks", "status writes"
 """The operator's own counters."""
 NAMESPACE = "team"
 NOISY = "noisy"
 """The namespace of the broken objects. Lists have it before NAMESPACE, which is the worse order."""
-TURNS = 3
+REPEATS = 3
 LIMIT_SECONDS = 3600.0
 LOOK_SECONDS = 1.0
 
@@ -79,15 +79,15 @@ def _two_teams(bench: Bench, broken: int) -> None:
     with ExitStack() as opened:
         world = BenchNamespace(opened, broken)
 
-        def measure(action: str, act: Callable[[], object], turns: int = 1) -> None:
-            for turn in range(turns):
+        def measure(action: str, act: Callable[[], object], repeats: int = 1) -> None:
+            for turn in range(repeats):
                 bench.measure(Measurement(action, OWN, case, turn), world.counted(act), watch(world.operator))
 
         case = f"two teams, {broken} broken"
         world.one_backup()  # not measured: it imports the SDK and logs in
-        measure(ALONE, world.one_backup, TURNS)
+        measure(ALONE, world.one_backup, REPEATS)
         world.add_broken()
-        measure(BESIDE_BROKEN, world.one_backup, TURNS)
+        measure(BESIDE_BROKEN, world.one_backup, REPEATS)
         measure(ALL_REFUSED, world.wait_for_the_broken)
         world.operator.stop()
         world.add_completed(broken)
@@ -183,7 +183,7 @@ class BenchNamespace:
         """Until each that is not Completed was looked at."""
         self.operator.stop()
         self.operator.start()
-        self._until(lambda: self._counts()[TICKS] >= 2 * UNFINISHED)
+        self._until(lambda: self._counts()[RECONCILIATIONS] >= 2 * UNFINISHED)
 
     def _all_have_begun(self) -> bool:
         phases = self._phases()
@@ -214,7 +214,7 @@ class BenchNamespace:
         for family in text_string_to_metric_families(self.operator.fetch("/metrics")):
             for sample in family.samples:
                 if sample.name == "cinderbank_ticks_total" and sample.labels["kind"] == VOLUME_BACKUP:
-                    found[TICKS] += int(sample.value)
+                    found[RECONCILIATIONS] += int(sample.value)
                 if sample.name == "cinderbank_status_writes_total" and sample.labels["outcome"] == "written":
                     found[WRITES] += int(sample.value)
         return found

@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from cinderbank.config import Settings
-from tests.bench import fleet, names, nights, recording
+from tests.bench import daily_backups, fleet, names, recording
 from tests.bench.bench import Bench, Done, OtherBytes
 from tests.bench.cinder_backup_job import CinderBackupJob
 from tests.bench.cinderbank_job import CinderbankJob
@@ -32,7 +32,7 @@ from tests.fixtures import devices
 from tests.fixtures.ceph import cluster_entry, write_client_files
 from tests.fixtures.cloud import GIB, MIB, Content, until
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 Pieces = Iterable[tuple[int, bytes]]
 
@@ -50,9 +50,9 @@ class CaseFailed(Exception):
     """A measurement has failed, and has been recorded as such."""
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
-    if stage.rig.backend(SITE) != "rbd":
+    if stage.test_env.backend(SITE) != "rbd":
         raise ValueError(f"the part ceph needs Ceph, but site {SITE} of this rig has another back end")
     chosen = [case for name, cases in names.CEPH_CASES.items() if bench.options.wants(name) for case in cases]
     if not chosen:
@@ -147,8 +147,8 @@ class Cases:
 
     def _postgresql(self) -> None:
         """Each round is another day."""
-        apt.ensure(self.site.stage.rig, ("postgresql", "e2fsprogs"))
-        folder = nights.recorded(self.bench, names.PG_HEAVY, self.bench.options.rounds)
+        apt.ensure(self.site.stage.test_env, ("postgresql", "e2fsprogs"))
+        folder = daily_backups.recorded(self.bench, names.PG_HEAVY, self.bench.options.rounds)
         blank = Content(recording.DISK_BYTES // GIB, 0)
         about = Measurement(names.ONE_DAY, "", names.POSTGRESQL, size_gib=blank.size_gib)
         with temporary_volume(self.bench, self.site, blank) as volume_id:
@@ -160,7 +160,7 @@ class Cases:
         """Once, and without a peer, because this case is about memory."""
         own, blank = self.own, Content(QUICK_EMPTY_GIB if self.bench.options.quick else EMPTY_GIB, 0)
         with (
-            _room_for(self.site, 3 * EMPTY_GIB),
+            _space_for(self.site, 3 * EMPTY_GIB),
             temporary_volume(self.bench, self.site, blank) as volume_id,
             self._begun(own, volume_id),
         ):
@@ -221,7 +221,7 @@ class Cases:
             raise CaseFailed(about.case)
 
     def _write(self, volume_id: str, pieces: Pieces) -> None:
-        self.site.stage.rig.site(self.site.letter).write_volume(volume_id, pieces)
+        self.site.stage.test_env.site(self.site.letter).write_volume(volume_id, pieces)
 
     def _require_same(self, job: Job, digest: str) -> None:
         if RbdImage(self.site, job.restored_volume).digest() != digest:
@@ -230,13 +230,15 @@ class Cases:
 
 
 @contextmanager
-def _room_for(site: RealSite, size_gib: int) -> Iterator[None]:
+def _space_for(site: RealSite, size_gib: int) -> Iterator[None]:
     """Lets the project create empty volumes far larger than the OSD. Cinder takes the quota of a pool for its capacity."""
-    rig_site = site.stage.rig.site(site.letter)
-    set_pool_quota = partial(ceph.ceph, site.stage.rig, "osd", "pool", "set-quota", ceph.pool(site.letter), "max_bytes")
+    env_site = site.stage.test_env.site(site.letter)
+    set_pool_quota = partial(
+        ceph.ceph, site.stage.test_env, "osd", "pool", "set-quota", ceph.pool(site.letter), "max_bytes"
+    )
 
     def is_known() -> bool:
-        pools = rig_site.admin.call("GET", f"{rig_site.volume_url}/scheduler-stats/get_pools?detail=true")["pools"]
+        pools = env_site.admin.call("GET", f"{env_site.volume_url}/scheduler-stats/get_pools?detail=true")["pools"]
         return any(each["capabilities"].get("total_capacity_gb") == size_gib for each in pools)
 
     try:

@@ -83,7 +83,7 @@ class CinderBackupJob:
 
     def watch(self) -> Watch:
         """The service with its children."""
-        pid = self._site.stage.rig.supervisor.pid(service_name(self._site.letter, self._zone))
+        pid = self._site.stage.test_env.supervisor.pid(service_name(self._site.letter, self._zone))
         return Watch(lambda look: look.session == pid)
 
     def warm_up(self, volume_id: str) -> None:

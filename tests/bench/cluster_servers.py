@@ -164,17 +164,17 @@ def new_cluster(folder: Path, version: Version) -> Iterator[PooledCluster]:
     with ExitStack() as opened:
         jobs = ForkServer(version.environment)
         opened.callback(jobs.close)
-        rig = opened.enter_context(api_server(folder, version.tree))
-        opened.callback(rig.supervisor.kill, CONTROLLER_MANAGER)
-        rig.supervisor.start(CONTROLLER_MANAGER)
-        cluster = PooledCluster("a", rig.state, rig.ports)
+        test_env = opened.enter_context(api_server(folder, version.tree))
+        opened.callback(test_env.supervisor.kill, CONTROLLER_MANAGER)
+        test_env.supervisor.start(CONTROLLER_MANAGER)
+        cluster = PooledCluster("a", test_env.state, test_env.ports)
         for name in ("persistent-volumes.yaml", "cluster-banks.yaml"):
             cluster.run_kubectl("apply", "--server-side", "-f", str(version.tree / "deploy" / name))
         cluster.run_kubectl("create", "serviceaccount", CLI_ACCOUNT, "--namespace", OPERATOR_NAMESPACE)
         cluster.run_kubectl(
             "create", "clusterrolebinding", CLI_ACCOUNT, "--clusterrole=cluster-admin", "--user", CLI_USER
         )
-        rig.wait_ready(CONTROLLER_MANAGER)
+        test_env.wait_ready(CONTROLLER_MANAGER)
         node = ForkingNode(cluster, OPERATOR_NAMESPACE, folder / "pods", "node", jobs=jobs)
         path = f"/api/v1/namespaces/{OPERATOR_NAMESPACE}/podtemplates/{TEMPLATE}"
         cluster.request("PATCH", path, {"template": {"spec": {"schedulerName": node.name}}})

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+JIFFIES_PER_SECOND = os.sysconf("SC_CLK_TCK")
 LOOK_SECONDS = 0.1
 
 
@@ -22,7 +22,7 @@ class Look(NamedTuple):
     pid: int
     parent: int
     session: int
-    start_ticks: int
+    start_jiffies: int
     cpu_seconds: float
 
     @classmethod
@@ -31,9 +31,9 @@ class Look(NamedTuple):
         # The command in brackets may itself hold blanks and brackets.
         pid = int(line.split(" ", 1)[0])
         columns = line.rsplit(")", 1)[1].split()
-        cpu_ticks = int(columns[11]) + int(columns[12])
-        ticks = int(columns[19])
-        return cls(pid, int(columns[1]), int(columns[3]), ticks, cpu_ticks / TICKS_PER_SECOND)
+        cpu_jiffies = int(columns[11]) + int(columns[12])
+        reconciliations = int(columns[19])
+        return cls(pid, int(columns[1]), int(columns[3]), reconciliations, cpu_jiffies / JIFFIES_PER_SECOND)
 
 
 class Watch(threading.Thread):
@@ -53,7 +53,7 @@ class Watch(threading.Thread):
         self._first: dict[tuple[int, int], float] = {}
         self._last: dict[tuple[int, int], float] = {}
         self._peak_kib = 0
-        self._began_ticks = uptime_ticks()
+        self._began_reconciliations = uptime_jiffies()
         self._others: set[str] = set()
         self.seen_at: list[float] = []
         """time.monotonic() of each look that found a process."""
@@ -99,12 +99,12 @@ class Watch(threading.Thread):
         """The peak of a process that is chosen, in KiB; 0 of any other."""
         found = Look.parse((process / "stat").read_text())
         if not self._chosen(found):
-            if found.start_ticks < self._began_ticks - TICKS_PER_SECOND:  # a younger one may still exec
+            if found.start_jiffies < self._began_reconciliations - JIFFIES_PER_SECOND:  # a younger one may still exec
                 self._others.add(process.name)
             return 0
-        key = (found.pid, found.start_ticks)
+        key = (found.pid, found.start_jiffies)
         if key not in self._first:
-            born_since = found.start_ticks >= self._began_ticks
+            born_since = found.start_jiffies >= self._began_reconciliations
             self._first[key] = 0.0 if born_since else found.cpu_seconds
             if not born_since:
                 (process / "clear_refs").write_text("5")  # its peak begins anew
@@ -113,8 +113,8 @@ class Watch(threading.Thread):
         return 0 if peak is None else int(peak[1])
 
 
-def uptime_ticks() -> int:
-    return int(float(Path("/proc/uptime").read_text().split()[0]) * TICKS_PER_SECOND)
+def uptime_jiffies() -> int:
+    return int(float(Path("/proc/uptime").read_text().split()[0]) * JIFFIES_PER_SECOND)
 
 
 def machine_cpu_seconds() -> float:
@@ -122,4 +122,4 @@ def machine_cpu_seconds() -> float:
     user, _niced, system, _idle, _waits, irq, soft_irq, *_ = map(
         int, Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:]
     )
-    return (user + system + irq + soft_irq) / TICKS_PER_SECOND
+    return (user + system + irq + soft_irq) / JIFFIES_PER_SECOND

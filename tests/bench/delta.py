@@ -26,16 +26,16 @@ from tests.bench.wire import Wire, wire
 from tests.fixtures import devices
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.namespace import Object
-from tests.fixtures.site import RealServices, RealSite, restore
+from tests.fixtures.site import RealSite, RealSites, restore
 
 CONTENT, QUICK_CONTENT = content(8, 100), content(1, 100)
 TRANSPORTS = {names.OWN_CEPH: "Auto", names.OWN: "Device"}
 CYCLE_DATA_MIB, CYCLE_CHANGED_MIB = 332, 18
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
-    if stage.rig.backend(SITE) != "rbd":
+    if stage.test_env.backend(SITE) != "rbd":
         raise ValueError(f"the part delta needs Ceph, but site {SITE} of this rig has another back end")
     held = QUICK_CONTENT if bench.options.quick else CONTENT
     about = Measurement(names.RESTORE, "", names.LARGE, size_gib=held.size_gib, used_gib=held.used_mib / 1024)
@@ -125,7 +125,7 @@ def _random_pieces(first_mib: int, count: int) -> Pieces:
 def _write(site: RealSite, volume_id: str, pieces: Pieces) -> int:
     """Returns the stored size of the chunks that it changes, without headers: random data is stored uncompressed."""
     pieces = list(pieces)
-    site.stage.rig.site(site.letter).write_volume(volume_id, pieces)
+    site.stage.test_env.site(site.letter).write_volume(volume_id, pieces)
     return len({offset // DEFAULT_CHUNK_BYTES for offset, _ in pieces}) * DEFAULT_CHUNK_BYTES
 
 

@@ -130,7 +130,7 @@ class Own(DiskTool):
         return self._job(backup_of(self._disk, self._backup_id))
 
     def backed_up(self) -> None:
-        self._bank.seal(SITE, self._backup_id, VOLUME)
+        self._bank.commit(SITE, self._backup_id, VOLUME)
 
     def restore(self) -> str:
         return self._job(restore_into(self.restored()[0], self._disk.stat().st_size, self._backup_id))

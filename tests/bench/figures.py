@@ -139,10 +139,10 @@ def _figures() -> dict[str, Figure]:
         },
         "restore_after_365_nights_requests_times_first": partial(_after_a_year, names.REQUESTS),
         "restore_after_365_nights_bytes_times_first": partial(_after_a_year, names.FETCHED_BYTES),
-        "lock_requests_for_one_object_in_a_generation": partial(_of_locks, most_for_one_object, max),
+        "lock_requests_for_one_object_in_a_generation": partial(_of_locks, max_for_one_object, max),
         "lock_requests_per_needed_object": partial(_of_locks, per_needed_object, max),
         "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
-        "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
+        "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_day, min),
         **{name: partial(_of_part, ratio.part, partial(_ratio, ratio)) for name, ratio in RATIOS.items()},
         **{
             name: partial(_of_part, part, figure)
@@ -183,15 +183,15 @@ def nightly(rows: Iterable[Measurement], workload: str, tool: str, counted: str)
     own = [row for row in rows if row.case == workload and not row.error]
     if not any(row.action == names.RESTORE for row in own):
         return []
-    return [row.counts[counted] for row in own if (row.action, row.tool) == (names.NIGHT, tool)]
+    return [row.counts[counted] for row in own if (row.action, row.tool) == (names.DAY, tool)]
 
 
 def aging(rows: Iterable[Measurement], workload: str, counted: str) -> dict[int, float]:
     """By night: what a restore took, as a multiple of what that of a first backup took."""
     found = {(row.action, row.round): row.counts for row in rows if row.case == workload}
     return {
-        night: found[names.YEAR, night][counted] / first[counted]
-        for (action, night), first in found.items()
+        day: found[names.YEAR, day][counted] / first[counted]
+        for (action, day), first in found.items()
         if action == names.YEAR_FIRST
     }
 
@@ -217,9 +217,9 @@ def _after_a_year(counted: str, results: Results) -> float | str:
         return NOT_RUN.format("nights")
     found = []
     for workload in names.YEAR_WORKLOADS:
-        times = aging(results["nights"].measurements, workload, counted).get(names.YEAR_NIGHTS)
+        times = aging(results["nights"].measurements, workload, counted).get(names.YEAR_DAYS)
         if times is None:
-            return f"{workload}: night {names.YEAR_NIGHTS} was not reached"
+            return f"{workload}: night {names.YEAR_DAYS} was not reached"
         found.append(times)
     return round(max(found), DIGITS)
 
@@ -231,7 +231,7 @@ Counts = Mapping[str, int]
 class LockedMonth:
     """What part `locks` has counted in one case."""
 
-    nights: list[Counts]
+    days: list[Counts]
     """Those after the first backup."""
     generations: list[Counts]
 
@@ -240,16 +240,16 @@ def locked_month(rows: Iterable[Measurement], case: str) -> LockedMonth | None:
     """None unless the month came to its end, where its locks are checked."""
     own = [row for row in rows if row.case == case and not row.error]
     generations = [row.counts for row in own if row.action == names.GENERATION]
-    nights = [row.counts for row in own if row.action == names.NIGHT and row.round]
-    return LockedMonth(nights, generations) if generations else None
+    days = [row.counts for row in own if row.action == names.DAY and row.round]
+    return LockedMonth(days, generations) if generations else None
 
 
 def retention_requests(counts: Counts) -> int:
     return counts[names.RETENTION_PUTS] + counts[names.RETENTION_GETS]
 
 
-def most_for_one_object(month: LockedMonth) -> float:
-    return max(each[names.MOST_OF_ONE] for each in month.generations)
+def max_for_one_object(month: LockedMonth) -> float:
+    return max(each[names.MAX_OF_ONE] for each in month.generations)
 
 
 def per_needed_object(month: LockedMonth) -> float:
@@ -258,13 +258,13 @@ def per_needed_object(month: LockedMonth) -> float:
 
 
 def times_without_lock(month: LockedMonth) -> float:
-    return sum(each[names.REQUESTS] for each in month.nights) / sum(each[names.WITHOUT_LOCK] for each in month.nights)
+    return sum(each[names.REQUESTS] for each in month.days) / sum(each[names.WITHOUT_LOCK] for each in month.days)
 
 
-def vs_each_night(month: LockedMonth) -> float:
+def vs_each_day(month: LockedMonth) -> float:
     """One request for each object of each night's backup, by our retention requests and LISTs of versions."""
-    ours = sum(retention_requests(each) + each[names.VERSION_LISTS] for each in month.nights)
-    return sum(each[names.NEEDED] for each in month.nights) / ours
+    ours = sum(retention_requests(each) + each[names.VERSION_LISTS] for each in month.days)
+    return sum(each[names.NEEDED] for each in month.days) / ours
 
 
 def _of_locks(
@@ -295,7 +295,7 @@ def server_peak_mib(rows: Sequence[Measurement]) -> float | str:
     for action, case in product((names.READ_ALL, names.RANDOM_READS), names.SERVED_CASES):
         if (found := summary(rows, action, names.SERVED, case, "peak_mib")) is None:
             return why_missing(rows, action, names.SERVED, case)
-        peaks.append(found.most)
+        peaks.append(found.maximum)
     return max(peaks)
 
 
@@ -467,11 +467,11 @@ def noise(results: Results) -> dict[str, Any]:
 def spread(seconds: Iterable[float]) -> dict[str, float]:
     """Median, least and most; spread_percent is (most - least) / median."""
     times = list(seconds)
-    middle, least, most = median(times), min(times), max(times)
+    middle, minimum, maximum = median(times), min(times), max(times)
     return {
         "count": len(times),
         "median_seconds": round(middle, 4),
-        "least_seconds": round(least, 4),
-        "most_seconds": round(most, 4),
-        "spread_percent": round(100 * (most - least) / middle, 1),
+        "least_seconds": round(minimum, 4),
+        "most_seconds": round(maximum, 4),
+        "spread_percent": round(100 * (maximum - minimum) / middle, 1),
     }

@@ -42,12 +42,12 @@ def _prototype(folder: Path) -> Iterator[str]:
         if " " in path.name:
             continue
         mode = path.lstat().st_mode
-        rights = f"--{mode & 0o777:03o} 0 0"
+        permissions = f"--{mode & 0o777:03o} 0 0"
         if stat.S_ISDIR(mode):
-            yield f"{path.name} d{rights}"
+            yield f"{path.name} d{permissions}"
             yield from _prototype(path)
         elif stat.S_ISLNK(mode):
-            yield f"{path.name} l{rights} {os.readlink(path)}"
+            yield f"{path.name} l{permissions} {os.readlink(path)}"
         elif stat.S_ISREG(mode):
-            yield f"{path.name} -{rights} {path}"
+            yield f"{path.name} -{permissions} {path}"
     yield "$"

@@ -37,7 +37,7 @@ MIB, GIB = 1 << 20, 1 << 30
 SMALL_FILE = "usr/lib/os-release"
 NOISE_BYTES, QUICK_NOISE_BYTES = 256 * MIB, 16 * MIB
 SERVED_BYTES, QUICK_SERVED_BYTES = 2 * GIB, 256 * MIB
-PATCHED_NIGHTS, PATCH_BYTES = 3, 4096
+PATCHED_DAYS, PATCH_BYTES = 3, 4096
 READS_OF_CLIENT = 96
 READ_BYTES = (4096, 64 << 10, 2 * MIB)
 
@@ -131,8 +131,8 @@ def _backed_up(store: LocalStore, disk: Path, size_bytes: int, case: str) -> Own
     with disk.open("wb", buffering=0) as file:
         for _ in range(size_bytes // MIB):
             file.write(os.urandom(MIB))
-        for night in range(1 + PATCHED_NIGHTS * has_patches):
-            for offset in range(0, size_bytes if night else 0, geometry.chunk_bytes):
+        for day in range(1 + PATCHED_DAYS * has_patches):
+            for offset in range(0, size_bytes if day else 0, geometry.chunk_bytes):
                 file.seek(offset + chance.randrange(0, geometry.chunk_bytes, PATCH_BYTES))
                 file.write(os.urandom(PATCH_BYTES))
             own.run(own.backup())

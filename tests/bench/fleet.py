@@ -13,7 +13,7 @@ from tests.bench.ground import SITE, running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.peers import content, temporary_volume
 from tests.fixtures import devices
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 Job = CinderbankJob | CinderBackupJob
 
@@ -22,10 +22,10 @@ QUICK_USED_PERCENTS = (5, 5, 5)
 SIZE_GIB = 1
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Once each, whatever `rounds` says: each time has twelve volumes in it."""
     site = stage.site(SITE)
-    if stage.rig.backend(SITE) != "rbd":
+    if stage.test_env.backend(SITE) != "rbd":
         raise ValueError(f"the report says Ceph, but site {SITE} of this rig has another back end")
     with devices.nodes(stage), running_operator(site, on_node=True) as operator:
         jobs: list[Job] = [CinderbankJob(site, operator, names.OWN, "Auto"), CinderBackupJob(site, "zstd")]

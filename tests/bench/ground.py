@@ -8,10 +8,10 @@ from contextlib import contextmanager
 
 from tests.bench.options import Options
 from tests.environment.paths import CLONE
-from tests.environment.rig import Rig, RigIsDown
+from tests.environment.real_environment import EnvironmentIsDown, RealEnvironment
 from tests.fixtures import devices
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 SITE = "a"
 GROUPS = {
@@ -47,7 +47,7 @@ IDLE = ("site-b.", "cluster-b.")
 
 
 @contextmanager
-def ground(options: Options) -> Iterator[RealServices | None]:
+def ground(options: Options) -> Iterator[RealSites | None]:
     """The stage with all that the parts need; None when they need none."""
     groups = sorted({group for part in options.parts for group in GROUPS[part]})
     if not groups:
@@ -58,19 +58,19 @@ def ground(options: Options) -> Iterator[RealServices | None]:
 
 
 @contextmanager
-def stage_with(groups: list[str]) -> Iterator[RealServices]:
+def stage_with(groups: list[str]) -> Iterator[RealSites]:
     """A rig that was up before stays up, with what was added to it; one of our own is ended, also after Ctrl-C."""
     was_up = _is_up()
     try:
         words = [word for group in groups for word in ("--only", group)]
-        _rig("up", *words)
-        rig = Rig.open()
+        _test_env("up", *words)
+        test_env = RealEnvironment.open()
         if not was_up and "peers" not in groups:
-            _stop_idle(rig)
-        yield RealServices(rig)
+            _stop_idle(test_env)
+        yield RealSites(test_env)
     finally:
         if not was_up:
-            _rig("down", alone=True)
+            _test_env("down", alone=True)
 
 
 @contextmanager
@@ -101,18 +101,18 @@ def operator_with(site: RealSite, settings: Mapping[str, str]) -> Iterator[Opera
 
 def _is_up() -> bool:
     try:
-        return Rig.open().is_up
-    except RigIsDown:
+        return RealEnvironment.open().is_up
+    except EnvironmentIsDown:
         return False
 
 
-def _stop_idle(rig: Rig) -> None:
-    for name in rig.supervisor.recorded():
+def _stop_idle(test_env: RealEnvironment) -> None:
+    for name in test_env.supervisor.recorded():
         if name.startswith(IDLE):
-            rig.supervisor.kill(name)
+            test_env.supervisor.kill(name)
 
 
-def _rig(*words: str, alone: bool = False) -> None:
+def _test_env(*words: str, alone: bool = False) -> None:
     """`alone`: a second Ctrl-C of the terminal does not reach it."""
     command = [sys.executable, "-m", "tests.environment", *words]
     subprocess.run(command, cwd=CLONE, check=True, start_new_session=alone)

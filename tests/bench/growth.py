@@ -9,7 +9,7 @@ from tests.bench.ground import SITE, running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.names import BY_SIZE, BY_USE, FULL, OWN, RESTORE
 from tests.bench.peers import content
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 SIZES_USED_PERCENT = 5
 """Of the volumes of different sizes."""
@@ -24,7 +24,7 @@ def volumes(quick: bool) -> list[tuple[str, int, int]]:
     ]
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Once each: the curve is what is looked at, not the point."""
     site = stage.site(SITE)
     with running_operator(site) as operator:

@@ -17,10 +17,10 @@ from tests.bench.measurement import Measurement
 from tests.bench.peers import temporary_volume
 from tests.bench.rbd import RbdImage
 from tests.fixtures import devices
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Measures everything once, whatever `rounds` says."""
     site = stage.site(SITE)
     with devices.nodes(stage), ceph_operator(site, devices.enable) as operator:
@@ -48,7 +48,7 @@ def _compare(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
             bench.count({names.STORED_BYTES: job.stored_bytes()})
 
     with temporary_volume(bench, site, content) as volume_id:
-        write = partial(site.stage.rig.site(site.letter).write_volume, volume_id)
+        write = partial(site.stage.test_env.site(site.letter).write_volume, volume_id)
         # The same pieces are written back after each tool, so that all get the same bytes.
         changes = one_percent(content, 0) if case == names.LARGE else []
         original = [(offset, piece[::-1]) for offset, piece in changes]

@@ -18,9 +18,9 @@ from typing import NamedTuple
 
 from tests.bench import names, shell
 from tests.bench.bench import Bench
+from tests.bench.daily_backups import installer
 from tests.bench.disk_tools import CINDERBANK, RESTIC
 from tests.bench.measurement import Measurement
-from tests.bench.nights import installer
 from tests.bench.path import CASES, pieces
 from tests.environment import apt, conda
 from tests.environment.paths import CLONE, cache
@@ -63,8 +63,8 @@ def _tools(restic: str) -> dict[str, Commands]:
 
 def install_tools(bench: Bench) -> dict[str, Commands]:
     if not shutil.which("borg"):
-        with installer() as rig:
-            apt.ensure(rig, ("borgbackup",))
+        with installer() as test_env:
+            apt.ensure(test_env, ("borgbackup",))
     restic = str(conda.install(RESTIC, cache()) / "restic")
     for name, words in (("borg", ["borg", "--version"]), ("restic", [restic, "version"])):
         bench.versions[name] = " ".join(subprocess.check_output(words, text=True).split()[:2])

@@ -22,7 +22,7 @@ from tests.bench.names import AS_JOBS, AS_PROCESSES, OWN
 from tests.fakes import s3_server
 from tests.fakes.small_cloud import SmallCloud
 from tests.fixtures.namespace import GROUP, Object, secret
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 from tests.fixtures.stand_in_node import node_for_jobs
 from tests.unit.openstack.cloud import Answer, Request, Reset, Silence
 from tests.unit.policy.children import volume_id
@@ -36,7 +36,7 @@ class SlowCloud(SmallCloud):
 
     def __init__(self, volumes: int) -> None:
         super().__init__(map(volume_id, range(volumes)))
-        self.most_downloads = 0
+        self.max_downloads = 0
         self._downloads = 0
         self._lock = threading.Lock()
 
@@ -50,10 +50,10 @@ class SlowCloud(SmallCloud):
     def _count(self, change: int) -> None:
         with self._lock:
             self._downloads += change
-            self.most_downloads = max(self.most_downloads, self._downloads)
+            self.max_downloads = max(self.max_downloads, self._downloads)
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Once each, whatever `rounds` says."""
     many = 4 if bench.options.quick else 12
     site = stage.site(SITE)
@@ -97,7 +97,7 @@ def _measure(bench: Bench, site: RealSite, action: str, runner: str, many: int, 
             one = site.cluster.request("GET", kind_path(VOLUME_BACKUP, home.name))["items"][0]
             counts = {
                 "slots": slots,
-                "transfers at once": cloud.most_downloads,
+                "transfers at once": cloud.max_downloads,
                 "cloud requests": len(cloud.requests),
                 "S3 requests": len(store.requests) - s3_before,
                 "bytes of one object": len(json.dumps(one, separators=(",", ":"))),

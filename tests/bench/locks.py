@@ -43,26 +43,26 @@ from tests.environment.s3_servers import ROOT_KEYS
 BUCKET = "locked"
 LOCK = LockSetting(LockMode.COMPLIANCE, 30)
 CHUNK_BYTES, BLOCK_BYTES = 16 << 10, 1 << 10
-CHUNKS, NIGHTS = 2_048, 35
-QUICK_CHUNKS, QUICK_NIGHTS = 128, 12
+CHUNKS, DAYS = 2_048, 35
+QUICK_CHUNKS, QUICK_DAYS = 128, 12
 PATCHED_CHUNKS, REWRITTEN_CHUNKS = 8, 2
 """Each night so many chunks get one new block, and so many get only new ones."""
 
 
 def run(bench: Bench, _stage: object) -> None:
     """Once, whatever `rounds` says: counts do not vary."""
-    chunks, nights = (QUICK_CHUNKS, QUICK_NIGHTS) if bench.options.quick else (CHUNKS, NIGHTS)
+    chunks, days = (QUICK_CHUNKS, QUICK_DAYS) if bench.options.quick else (CHUNKS, DAYS)
     with local_store(in_memory=True) as store, multiprocessing.get_context("spawn").Pool(len(names.LOCK_CASES)) as pool:
         store.bucket.client.make_bucket(BUCKET, object_lock=True)
-        for rows in pool.imap(partial(_case, store, chunks, nights), names.LOCK_CASES):
+        for rows in pool.imap(partial(_case, store, chunks, days), names.LOCK_CASES):
             for row in rows:
                 bench.note(row)
 
 
-def _case(store: LocalStore, chunks: int, nights: int, case: str) -> list[Measurement]:
+def _case(store: LocalStore, chunks: int, days: int, case: str) -> list[Measurement]:
     """In a process of its own, so that the cases share no GIL."""
     with wire(store.port) as seen:
-        return list(_month(store, seen, case, chunks, nights))
+        return list(_month(store, seen, case, chunks, days))
 
 
 class _Clock(SystemClock):
@@ -76,17 +76,17 @@ class _Clock(SystemClock):
 class Generation:
     """The nights whose backups have one end of their lock."""
 
-    nights: int = 0
+    days: int = 0
     needed: set[str] = field(default_factory=set)
     requests: list[Request] = field(default_factory=list)
 
     def counts(self) -> dict[str, int]:
         of_objects = Counter(each.path for each in self.requests if "retention" in each.query)
         return {
-            names.NIGHTS: self.nights,
+            names.DAYS: self.days,
             names.NEEDED: len(self.needed),
             **counted(self.requests),
-            names.MOST_OF_ONE: max(of_objects.values(), default=0),
+            names.MAX_OF_ONE: max(of_objects.values(), default=0),
         }
 
 
@@ -100,7 +100,7 @@ def counted(requests: list[Request]) -> dict[str, int]:
     }
 
 
-def _month(store: LocalStore, seen: Wire, case: str, chunks: int, nights: int) -> Iterator[Measurement]:
+def _month(store: LocalStore, seen: Wire, case: str, chunks: int, days: int) -> Iterator[Measurement]:
     """Backs up each night into a bank with a lock and into one without. Raises ValueError if the last backup lacks a lock:
     few requests would mean nothing then."""
     clock, disk = _Clock(), store.folder / case
@@ -119,18 +119,18 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, nights: int) -
             bank.open_session(SITE, backup_id, VOLUME)
             transfer = replace(backup_of(disk, backup_id), snapshot_at=clock.now())
             run_backup(transfer, bank, None, ProgressMeter(geometry.size_bytes, lambda _: None), geometry)
-            bank.seal(SITE, backup_id, VOLUME)
+            bank.commit(SITE, backup_id, VOLUME)
         return seen.take()
 
     with opened(store.endpoint, LOCK) as direct:
-        for night in _nights(disk, chunks, nights):
-            clock.ahead = timedelta(days=night)
+        for day in _days(disk, chunks, days):
+            clock.ahead = timedelta(days=day)
             backup_id = UlidGenerator(clock).mint_backup_id()
             without, requests = back_up(backup_id, None), back_up(backup_id, LOCK)
             bank = StoredBank(direct, SITE, read_only=True, now=clock.now, keks=keks)
             until, needed, patched = _needs(bank, direct, backup_id)
             generation = generations.setdefault(until, Generation())
-            generation.nights += 1
+            generation.days += 1
             generation.needed |= needed
             generation.requests += requests
             counts: Mapping[str, int] = {
@@ -141,41 +141,41 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, nights: int) -
                 names.PATCHED: patched,
                 names.GENERATION: len(generations) - 1,
             }
-            yield Measurement(names.NIGHT, names.OWN, case, night, counts=counts)
+            yield Measurement(names.DAY, names.OWN, case, day, counts=counts)
         require_locked(direct, needed, until)
     for number, each in enumerate(generations.values()):
         yield Measurement(names.GENERATION, names.OWN, case, number, counts=each.counts())
 
 
-def _nights(disk: Path, chunks: int, nights: int) -> Iterable[int]:
+def _days(disk: Path, chunks: int, days: int) -> Iterable[int]:
     """Makes the disk what it is in each night, the same in each run. Night 0 has the first backup."""
     chance = random.Random(0)
     disk.write_bytes(chance.randbytes(chunks * CHUNK_BYTES))
     yield 0
-    for night in range(1, nights + 1):
+    for day in range(1, days + 1):
         with open(disk, "r+b") as file:
             for number, chunk in enumerate(chance.sample(range(chunks), PATCHED_CHUNKS + REWRITTEN_CHUNKS)):
                 size = BLOCK_BYTES if number < PATCHED_CHUNKS else CHUNK_BYTES
                 file.seek(chunk * CHUNK_BYTES + chance.randrange(0, CHUNK_BYTES, size))
                 file.write(chance.randbytes(size))
-        yield night
+        yield day
 
 
 def _needs(bank: StoredBank, store: S3Store, backup_id: BackupId) -> tuple[datetime, set[str], int]:
     """Until when the seal claims the lock, the keys of all objects that the backup needs, and its chunks with patches."""
-    sealed = state.read_live_commit(store, SITE, backup_id)
-    if sealed is None or sealed.seal.locked_until is None:
+    committed = state.read_live_commit(store, SITE, backup_id)
+    if committed is None or committed.commit_record.locked_until is None:
         raise ValueError(f"backup {backup_id} claims no lock")
-    reader = BackupReader.of_seal(store, SITE, backup_id, sealed, bank.keys)
+    reader = BackupReader.of_commit(store, SITE, backup_id, committed, bank.keys)
     entries = list(reader.entries())
     needed = {
         *named_objects(entries, reader.manifest.sessions),
         *optional_copies(
-            *index_parts(reader.manifest), layout.manifest(*sealed.key), layout.commit_record(*sealed.key)
+            *index_parts(reader.manifest), layout.manifest(*committed.key), layout.commit_record(*committed.key)
         ),
         *(each.key for each in shared_versions(store)),
     }
-    return sealed.seal.locked_until, needed, sum(bool(each.packs) for each in entries)
+    return committed.commit_record.locked_until, needed, sum(bool(each.packs) for each in entries)
 
 
 def require_locked(store: S3Store, keys: Set[str], until: datetime) -> None:

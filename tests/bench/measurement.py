@@ -114,8 +114,8 @@ class Summary:
     """The repetitions of one measurement: median, and how far apart they are."""
 
     median: float
-    least: float
-    most: float
+    minimum: float
+    maximum: float
     count: int
 
 

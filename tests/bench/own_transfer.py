@@ -71,7 +71,7 @@ class OwnTransfer:
         return f"exec {_cinderbank()} job {self._file('job.json')} > /dev/null"
 
     def read_back(self) -> str:
-        self._bank.seal(SITE, self._backup_id, VOLUME)
+        self._bank.commit(SITE, self._backup_id, VOLUME)
         bank = f"--bank {self._file('bank.yaml')}"
         return f"exec {_cinderbank()} bank export {bank} {self._backup_id} - > /dev/null"
 

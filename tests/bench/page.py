@@ -24,7 +24,7 @@ from tests.ui.browser import PACKAGES, Browser
 from tests.ui.command import command, store
 
 NAMESPACE = "large"
-NIGHTS = 20
+DAYS = 20
 REAL_BYTES = 6656
 """The JSON of a VolumeBackup that a policy has made on the rig."""
 LOOK_SECONDS = 0.02
@@ -32,9 +32,9 @@ LOOK_SECONDS = 0.02
 
 def run(bench: Bench, stage: None) -> None:
     volumes = 50 if bench.options.quick else 500
-    with tempfile.TemporaryDirectory() as folder, api_server(Path(folder)) as rig:
-        apt.ensure(rig, PACKAGES)
-        cluster = kubernetes.cluster(rig, "a")
+    with tempfile.TemporaryDirectory() as folder, api_server(Path(folder)) as test_env:
+        apt.ensure(test_env, PACKAGES)
+        cluster = kubernetes.cluster(test_env, "a")
         _fill(cluster, volumes)
         browser = Browser(LOOK_SECONDS)
         try:
@@ -42,7 +42,7 @@ def run(bench: Bench, stage: None) -> None:
             for turn in range(bench.options.rounds):
                 browser.driver.get("about:blank")
                 bench.calibrate()
-                _visit(bench, cluster, browser, volumes, Measurement("", names.OWN, f"{volumes * NIGHTS:,}", turn))
+                _visit(bench, cluster, browser, volumes, Measurement("", names.OWN, f"{volumes * DAYS:,}", turn))
         finally:
             browser.driver.quit()
 
@@ -72,9 +72,9 @@ def _visit(bench: Bench, cluster: Cluster, browser: Browser, volumes: int, about
         note(names.OTHER_LIST, began, f"Backups {about.case}", "#backups")
         began = time.monotonic()
         browser.press("/", "volume-007")
-        note(names.SEARCH, began, f"Backups {NIGHTS} ", "#backups")
+        note(names.SEARCH, began, f"Backups {DAYS} ", "#backups")
         path = store(cluster, NAMESPACE, samples.made("volume-007", 0.5))
-        note(names.CHANGE, time.monotonic(), f"Backups {NIGHTS + 1} ", "#backups")
+        note(names.CHANGE, time.monotonic(), f"Backups {DAYS + 1} ", "#backups")
         cluster.request("DELETE", path)
 
 
@@ -85,7 +85,7 @@ def _fill(cluster: Cluster, volumes: int) -> None:
     managed = {"managedFields": cluster.request("GET", path)["metadata"]["managedFields"]}
     cluster.request("DELETE", path)
     for volume in (f"volume-{number:03}" for number in range(volumes)):
-        backups = [_as_large_as_real(samples.made(volume, 1 + 24 * day, 300), managed) for day in range(NIGHTS)]
+        backups = [_as_large_as_real(samples.made(volume, 1 + 24 * day, 300), managed) for day in range(DAYS)]
         _put_into_etcd(cluster, [*backups, samples.point(volume, 1), samples.point(volume, 25)])
     last = object_path("VolumeBackup", NAMESPACE, backups[-1]["metadata"]["name"])
     cached = f"{cluster.server}{last}?resourceVersion=0"

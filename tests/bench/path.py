@@ -20,7 +20,7 @@ from tests.bench.tools import PEERS, Source, Target, Tool
 from tests.environment import apt
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import MIB, until
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 CASES = (RANDOM, HALF_COMPRESSIBLE)
 PACKAGES = ("borgbackup", "curl", "rclone", "restic")
@@ -36,8 +36,8 @@ WORDS_PER_MIB = 300_000
 Make = Callable[[Target], Tool]
 
 
-def run(bench: Bench, stage: RealServices) -> None:
-    apt.ensure(stage.rig, PACKAGES)
+def run(bench: Bench, stage: RealSites) -> None:
+    apt.ensure(stage.test_env, PACKAGES)
     for name, words in VERSIONS.items():
         said = subprocess.run(words, capture_output=True, text=True, check=True).stdout
         bench.versions[name] = " ".join(said.split("\n", 1)[0].split()[:3])
@@ -52,7 +52,7 @@ def run(bench: Bench, stage: RealServices) -> None:
                     _turn(bench, stage, make, case, turn, size_mib)
 
 
-def _tools(stage: RealServices, source: Source, image_id: str) -> list[Make]:
+def _tools(stage: RealSites, source: Source, image_id: str) -> list[Make]:
     clouds = Path(stage.environment["OS_CLIENT_CONFIG_FILE"])
 
     def own(encrypted: bool) -> Make:
@@ -64,7 +64,7 @@ def _tools(stage: RealServices, source: Source, image_id: str) -> list[Make]:
     return [own(False), own(True), *(peer(kind) for kind in PEERS)]
 
 
-def _turn(bench: Bench, stage: RealServices, make: Make, case: str, turn: int, size_mib: int) -> None:
+def _turn(bench: Bench, stage: RealSites, make: Make, case: str, turn: int, size_mib: int) -> None:
     s3 = stage.environment
     keys = {"AWS_ACCESS_KEY_ID": s3["S3_ACCESS_KEY"], "AWS_SECRET_ACCESS_KEY": s3["S3_SECRET_KEY"]}
     folder = Path(tempfile.mkdtemp(dir="/var/tmp", prefix="cinderbank-bench-"))
@@ -84,7 +84,7 @@ def _turn(bench: Bench, stage: RealServices, make: Make, case: str, turn: int, s
 
 
 @contextmanager
-def image(stage: RealServices, case: str, size_mib: int) -> Iterator[tuple[str, Source]]:
+def image(stage: RealSites, case: str, size_mib: int) -> Iterator[tuple[str, Source]]:
     """A raw image in Glance with that content; its id, and how curl reads it."""
     glance = stage.cloud(SITE).connection.image
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as folder:

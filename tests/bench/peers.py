@@ -24,7 +24,7 @@ from tests.environment.openstack.images_on_ceph import empty_trash, images_on_ce
 from tests.environment.openstack.volumes import nfs_file
 from tests.fixtures import devices
 from tests.fixtures.cloud import GIB, MIB, Content
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 Job = CinderbankJob | CinderBackupJob | ByHandJob
 
@@ -37,8 +37,8 @@ def content(size_gib: int, used_percent: int, seed: int = SEED) -> Content:
     return Content(size_gib, size_gib * 1024 * used_percent // 100, seed)
 
 
-def run(bench: Bench, stage: RealServices) -> None:
-    if [site.backend for site in stage.rig.sites] != ["rbd", "nfs"]:
+def run(bench: Bench, stage: RealSites) -> None:
+    if [site.backend for site in stage.test_env.sites] != ["rbd", "nfs"]:
         raise ValueError("the report says Ceph for site a and NFS for site b, but this rig has other back ends")
     with devices.nodes(stage):
         for letter, cases in (("a", [*names.ON_CEPH, names.LARGE]), ("b", [*names.ON_NFS])):
@@ -95,13 +95,13 @@ def temporary_volume(bench: Bench, site: RealSite, held: Content) -> Iterator[st
 @contextmanager
 def _on_ceph(bench: Bench, site: RealSite) -> Iterator[None]:
     """Inside, Glance keeps images on the Ceph of the volumes. At both ends it is restarted and warmed up."""
-    rig_site = site.stage.rig.site(site.letter)
-    with images_on_ceph(rig_site, clone_format=2):
+    env_site = site.stage.test_env.site(site.letter)
+    with images_on_ceph(env_site, clone_format=2):
         _warm_up(site)
         try:
             yield
         finally:
-            bench.tidy(partial(empty_trash, rig_site))
+            bench.tidy(partial(empty_trash, env_site))
     _warm_up(site)
 
 
@@ -144,17 +144,17 @@ def _check(bench: Bench, site: RealSite, job: Job, about: Measurement, sha256: s
     """
     if not sha256:
         return
-    rig_site = site.stage.rig.site(site.letter)
+    env_site = site.stage.test_env.site(site.letter)
     if isinstance(job, CinderBackupJob) and about.case in names.ON_NFS:
         # cinder-backup empties the volume's file and writes no zeros, so the zeros at its end are missing.
-        os.truncate(nfs_file(rig_site, job.restored_volume), int(about.size_gib or 0) * GIB)
+        os.truncate(nfs_file(env_site, job.restored_volume), int(about.size_gib or 0) * GIB)
     if site.volume_sha256(job.restored_volume) != sha256:
         error = OtherBytes(job.tool)
         bench.failed(_as(about, RESTORE), error)
         raise error
     if about.case not in names.ON_CEPH:
         return
-    parent = parent_of(rig_site, job.restored_volume)
+    parent = parent_of(env_site, job.restored_volume)
     bench.say(f"{job.tool}: the restored volume is the same, cloned from {parent or 'nothing'}")
     raw_on_ceph = job.tool in (OWN_ON_CEPH, BY_HAND_ON_CEPH) and about.case == "full"
     if bool(parent) != raw_on_ceph:

@@ -16,7 +16,7 @@ mpl.rcParams.update({"svg.hashsalt": "cinderbank", "svg.fonttype": "none", "font
 OURS, THEIRS, THIRD = "tab:blue", "tab:orange", "tab:gray"
 
 
-def _nights(figure: Figure, rows: Rows) -> None:
+def _days(figure: Figure, rows: Rows) -> None:
     figure.set_size_inches(8, 4.4)
     for axes, (workload, title) in zip(figure.subplots(2, 3, sharex=True).flat, WORKLOADS.items(), strict=True):
         for tool, color in ((names.OWN, OURS), (names.ZSTD, THEIRS), (names.RESTIC, THIRD)):
@@ -29,7 +29,7 @@ def _nights(figure: Figure, rows: Rows) -> None:
     figure.supylabel("MiB stored since the first backup")
 
 
-PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {"nights": ("nights", _nights)}
+PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {"nights": ("nights", _days)}
 """By the name of its file: the part that a plot shows, and what draws it."""
 
 

@@ -32,7 +32,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 from tests.unit.openstack.cloud import PROJECT, Answer, ScriptedCloud
 from tests.unit.policy.children import volume_id
 
@@ -48,7 +48,7 @@ WRITES = re.compile(
 )
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Once each, whatever `rounds` says: a rest takes ten minutes."""
     policies, rest_seconds = (50, 60.0) if bench.options.quick else (500, 620.0)
     _in_memory(bench, policies)

@@ -22,7 +22,7 @@ WRITES = ("create", "apply", "merge_patch", "delete")
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    ticks: int
+    reconciliations: int
     cpu_seconds: float
     calls: dict[str, int]
     """Of the API server, by verb."""
@@ -78,7 +78,7 @@ class Scale(PolicyOperator):
         self.api_calls.clear()
         self.asked.clear()
         self.stand_in_seconds = 0.0
-        ticks, began = 0, time.process_time()
+        reconciliations, began = 0, time.process_time()
         watched = 0.0
         for name in self.names:
             after: float | None = 0.0
@@ -87,14 +87,14 @@ class Scale(PolicyOperator):
                 self._measuring = True
                 after = self.runs.reconcile(key_of(raw), raw)
                 self._measuring = False
-                ticks += 1
+                reconciliations += 1
                 told = time.process_time()
                 if after is not None and after < 1:
                     self._watch()
                 watched += time.process_time() - told
         cpu_seconds = time.process_time() - began - self.stand_in_seconds - watched
         self._watch()
-        return Cost(ticks, cpu_seconds, dict(self.api_calls), len(self.asked))
+        return Cost(reconciliations, cpu_seconds, dict(self.api_calls), len(self.asked))
 
     def _watch(self) -> None:
         """Tells each version once, as a watch does."""
@@ -131,7 +131,7 @@ def main() -> None:
         for what, cost in days(policies, each):
             calls = ", ".join(f"{verb} {count}" for verb, count in sorted(cost.calls.items()))
             print(
-                f"{what:<50} {cost.ticks:>5} ticks {cost.cpu_seconds:7.2f} s CPU"
+                f"{what:<50} {cost.reconciliations:>5} ticks {cost.cpu_seconds:7.2f} s CPU"
                 f"  {calls or 'no call'}; {cost.bank_questions} questions to the bank",
                 flush=True,
             )

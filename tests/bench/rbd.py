@@ -25,8 +25,8 @@ class RbdImage:
     """The image of a Cinder volume."""
 
     def __init__(self, site: RealSite, volume_id: str) -> None:
-        self._folder = ceph.folder(site.stage.rig)
-        self._rbd = ("rbd", "--conf", str(ceph.settings(site.stage.rig)))
+        self._folder = ceph.folder(site.stage.test_env)
+        self._rbd = ("rbd", "--conf", str(ceph.settings(site.stage.test_env)))
         self._name = f"{ceph.pool(site.letter)}/volume-{volume_id}"
 
     @contextmanager

@@ -45,19 +45,19 @@ class Recorder:
         self._now = np.asarray(np.memmap(disk, np.uint64, "r")).reshape(-1, WORDS)
         self._before = np.zeros(self._now.shape, np.uint64)
 
-    def note(self, night: int) -> None:
+    def note(self, day: int) -> None:
         numbers = []
-        with zstandard.open(self._folder / f"{night}.zst", "wb", zstandard.ZstdCompressor(level=1)) as file:
+        with zstandard.open(self._folder / f"{day}.zst", "wb", zstandard.ZstdCompressor(level=1)) as file:
             for first in range(0, len(self._now), BLOCKS_AT_ONCE):
                 piece = slice(first, first + BLOCKS_AT_ONCE)
                 changed = first + np.flatnonzero((self._now[piece] != self._before[piece]).any(axis=1))
                 self._before[changed] = blocks = self._now[changed]
                 file.write(blocks.tobytes())
                 numbers.append(changed)
-        np.save(self._folder / f"{night}.npy", np.concatenate(numbers))
+        np.save(self._folder / f"{day}.npy", np.concatenate(numbers))
 
 
-def changes(folder: Path, night: int) -> Changes:
-    with zstandard.open(folder / f"{night}.zst", "rb") as file:
+def changes(folder: Path, day: int) -> Changes:
+    with zstandard.open(folder / f"{day}.zst", "rb") as file:
         blocks = np.frombuffer(file.read(), np.uint64).reshape(-1, WORDS)
-    return Changes(np.load(folder / f"{night}.npy"), blocks)
+    return Changes(np.load(folder / f"{day}.npy"), blocks)

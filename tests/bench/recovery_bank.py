@@ -71,7 +71,7 @@ def _write_run(bank: StoredBank, pvcs: Mapping[str, Pvc]) -> None:
         )
         bank.open_session(SITE, transfer.backup_id, volume_id)
         run_backup(transfer, bank, glance, ProgressMeter(GIB, lambda _: None))
-        bank.seal(SITE, transfer.backup_id, volume_id)
+        bank.commit(SITE, transfer.backup_id, volume_id)
 
 
 def _pvc_tags(pvc: Pvc) -> dict[str, str]:

@@ -41,7 +41,7 @@ def relay(port: int, line: Line) -> Iterator[int]:
 def _carry(source: socket.socket, sink: socket.socket, line: Line) -> None:
     """One direction, until the source ends or one of the two fails."""
     window, half = line.window_bytes, line.round_trip_seconds / 2
-    ring = memoryview(mmap.mmap(-1, window, mmap.MAP_PRIVATE))  # a connection pays only for the pages that it uses
+    buffer = memoryview(mmap.mmap(-1, window, mmap.MAP_PRIVATE))  # a connection pays only for the pages that it uses
     travelling: deque[tuple[float, memoryview]] = deque()
     acknowledgements: deque[tuple[float, int]] = deque()
     at, free, is_open = 0, window, True
@@ -60,9 +60,9 @@ def _carry(source: socket.socket, sink: socket.socket, line: Line) -> None:
             if not (is_open and free):
                 time.sleep(seconds or 0.0)
             elif readable.poll(None if seconds is None else 1000 * seconds):
-                count = source.recv_into(ring[at : at + free])
+                count = source.recv_into(buffer[at : at + free])
                 is_open = count > 0
-                travelling.append((time.monotonic() + half, ring[at : at + count]))
+                travelling.append((time.monotonic() + half, buffer[at : at + count]))
                 at, free = (at + count) % window, free - count
     with suppress(OSError):
         sink.shutdown(socket.SHUT_WR)

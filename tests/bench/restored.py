@@ -20,7 +20,7 @@ from tests.bench.standby import StandbyJob
 from tests.fixtures import devices
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.namespace import condition
-from tests.fixtures.site import RealServices, RealSite, backup, restore
+from tests.fixtures.site import RealSite, RealSites, backup, restore
 
 DATA_MIB = 128
 CHANGED_MIB = 8
@@ -71,7 +71,7 @@ class VolumeTimeline:
         """Write random data in scattered pieces of 1 MiB."""
         numbers = self._chance.sample(range(DATA_MIB), count_mib)
         pieces = [(number * MIB, self._chance.randbytes(MIB)) for number in sorted(numbers)]
-        self._site.stage.rig.site(self._site.letter).write_volume(self._job.volume_id, pieces)
+        self._site.stage.test_env.site(self._site.letter).write_volume(self._job.volume_id, pieces)
         self._changed_bytes += count_mib * MIB
 
     def back_up(self, bank: str) -> str:
@@ -103,9 +103,9 @@ class VolumeTimeline:
         self._bench.note(Measurement(names.FULL, self._job.tool, case, used_gib=DATA_MIB / 1024, counts=counts))
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
-    if stage.rig.backend(SITE) != "rbd":
+    if stage.test_env.backend(SITE) != "rbd":
         raise ValueError(f"the part restored needs Ceph, but site {SITE} of this rig has another back end")
     seed = bench.choose_seed()
     with (

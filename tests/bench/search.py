@@ -14,7 +14,7 @@ from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
 from tests.bench.names import OWN
 from tests.fakes.backups import SITE
-from tests.fakes.large_bank import LargeBank, claim_tags, volume_id
+from tests.fakes.large_bank import LargeBank, pvc_tags, volume_id
 
 LATENCY_SECONDS = {"GET": 0.03, "LIST": 0.15}
 FURTHER = 20
@@ -33,9 +33,9 @@ def _measure(bench: Bench, store: LargeBank) -> None:
         if not isinstance(found, SelectedBackup) or found.backup_id != store.newest(volume).backup_id or found.warnings:
             raise AssertionError(found)
 
-    def claims(bank: StoredBank, volumes: range) -> None:
+    def pvcs(bank: StoredBank, volumes: range) -> None:
         for volume in volumes:
-            find(bank, volume, BackupSelector(tags=claim_tags(volume)))
+            find(bank, volume, BackupSelector(tags=pvc_tags(volume)))
 
     def everything(bank: StoredBank) -> None:
         numbers = {volume_id(number): number for number in range(store.volumes)}
@@ -49,10 +49,10 @@ def _measure(bench: Bench, store: LargeBank) -> None:
         bench.note(Measurement(action, OWN, f"{store.backups:,}", seconds=timed, peak_mib=peak_mib, counts=counts))
 
     bank = StoredBank(store, SITE, read_only=True, now=lambda: store.now)  # each child gets it unused
-    name, claim = partial(find, bank, 7, BackupSelector(volume_name="vol-7")), partial(claims, bank, range(1))
+    name, pvc = partial(find, bank, 7, BackupSelector(volume_name="vol-7")), partial(pvcs, bank, range(1))
     note("one name", name)
-    note("one claim", claim)
-    note(f"{FURTHER} further claims", partial(claims, bank, range(1, FURTHER + 1)), before=claim)
+    note("one claim", pvc)
+    note(f"{FURTHER} further claims", partial(pvcs, bank, range(1, FURTHER + 1)), before=pvc)
     note("`--all`", partial(everything, bank))
     store.latency_seconds = LATENCY_SECONDS
     note("one name, with latency", name)

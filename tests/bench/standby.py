@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from tests.bench import fleet, names, nights, recording
+from tests.bench import daily_backups, fleet, names, recording
 from tests.bench.bench import Bench, Done, OtherBytes
 from tests.bench.ceph import CaseFailed, ceph_operator
 from tests.bench.cinder_backup_job import CinderBackupJob
@@ -27,18 +27,18 @@ from tests.fixtures import devices
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import GIB, Content
 from tests.fixtures.namespace import GROUP, Object, condition
-from tests.fixtures.site import CREDENTIALS, RealServices, RealSite, restore
+from tests.fixtures.site import CREDENTIALS, RealSite, RealSites, restore
 
 CONTENTS = {names.SMALL: content(1, 100), names.LARGE: content(8, 100)}
 QUICK_CONTENT = content(1, 5)
-NIGHTS, QUICK_NIGHTS = 7, 1
+DAYS, QUICK_DAYS = 7, 1
 LIMIT_SECONDS = 900
 BANK = "recovery"
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
-    if stage.rig.backend(SITE) != "rbd":
+    if stage.test_env.backend(SITE) != "rbd":
         raise ValueError(f"the part standby needs Ceph, but site {SITE} of this rig has another back end")
     bench.versions["ceph"] = run_command("rbd", "--version").strip()
     with devices.plain_node(stage), ceph_operator(site) as operator:
@@ -123,11 +123,14 @@ def _failovers(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None
 
 def _updates(bench: Bench, site: RealSite, own: StandbyJob) -> None:
     """Once, whatever `rounds` says. Every byte from the end of the fill to the end of the last update is counted."""
-    count = QUICK_NIGHTS if bench.options.quick else NIGHTS
-    apt.ensure(site.stage.rig, ("postgresql", "e2fsprogs"))
-    folder, write = nights.recorded(bench, names.PG_LIGHT, count), site.stage.rig.site(site.letter).write_volume
+    count = QUICK_DAYS if bench.options.quick else DAYS
+    apt.ensure(site.stage.test_env, ("postgresql", "e2fsprogs"))
+    folder, write = (
+        daily_backups.recorded(bench, names.PG_LIGHT, count),
+        site.stage.test_env.site(site.letter).write_volume,
+    )
     blank = Content(recording.DISK_BYTES // GIB, 0)
-    about = Measurement(names.NIGHT, own.tool, names.PG_LIGHT, size_gib=blank.size_gib)
+    about = Measurement(names.DAY, own.tool, names.PG_LIGHT, size_gib=blank.size_gib)
     with ExitStack() as kept:
         proxy = kept.enter_context(wire(urlsplit(site.stage.environment["S3_ENDPOINT"]).port or 80))
         volume_id = kept.enter_context(temporary_volume(bench, site, blank))
@@ -138,15 +141,15 @@ def _updates(bench: Bench, site: RealSite, own: StandbyJob) -> None:
         if not any("/chunks/" in each.path for each in proxy.take()):
             raise JobFailed("the Job that filled the standby has bypassed the proxy")
         counted = proxy.answered_bytes
-        for night in range(1, count + 1):
-            write(volume_id, recording.changes(folder, night).pieces())
+        for day in range(1, count + 1):
+            write(volume_id, recording.changes(folder, day).pieces())
             before = own.object_sizes()
             own.incremental()
             own.wait_until_synced()
             stored = sum(size for key, size in own.object_sizes().items() if key not in before)
             fetched = proxy.answered_bytes - counted
             counted += fetched
-            bench.note(replace(about, round=night, counts={names.STORED_BYTES: stored, names.FETCHED_BYTES: fetched}))
+            bench.note(replace(about, round=day, counts={names.STORED_BYTES: stored, names.FETCHED_BYTES: fetched}))
         measure_restore(bench, site, own, replace(about, action=names.RESTORE), RbdImage(site, volume_id).digest())
     bench.save()
 

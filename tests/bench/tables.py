@@ -95,15 +95,15 @@ def _succeeded(rows: Rows, action: str, tool: str, case: str) -> Rows:
     return [row for row in rows if (row.action, row.tool, row.case) == (action, tool, case) and not row.error]
 
 
-def _nights(rows: Rows) -> Blanks:
-    def a_night(workload: str, tool: str, counted: str = names.STORED_BYTES) -> float | None:
+def _days(rows: Rows) -> Blanks:
+    def a_day(workload: str, tool: str, counted: str = names.STORED_BYTES) -> float | None:
         found = nightly(rows, workload, tool, counted)[1:]
         return mean(found) / MIB if found else None
 
     stored = []
     for workload, title in WORKLOADS.items():
-        own, peer, restic = (a_night(workload, tool) for tool in (names.OWN, names.ZSTD, names.RESTIC))
-        sizes = map(_number, (a_night(workload, names.OWN, names.CHANGED_BYTES), own, peer))
+        own, peer, restic = (a_day(workload, tool) for tool in (names.OWN, names.ZSTD, names.RESTIC))
+        sizes = map(_number, (a_day(workload, names.OWN, names.CHANGED_BYTES), own, peer))
         stored.append((title, *sizes, _ratio(peer, own), _number(restic), _ratio(restic, own)))
     saved = of_one_run(figures.trimming_saves_percent, rows)
     return {
@@ -124,7 +124,7 @@ def _worst_in_a_year(rows: Rows, counted: str) -> str:
 def _locks(rows: Rows) -> Blanks:
     """The table shows the plain bank, whose factors are higher."""
     months = {case: month for case in names.LOCK_CASES if (month := figures.locked_month(rows, case))}
-    backups = months[names.PLAIN].nights if names.PLAIN in months else []
+    backups = months[names.PLAIN].days if names.PLAIN in months else []
     numbers = [0, *(each[names.GENERATION] for each in backups)]
     begins = [before != now for before, now in pairwise(numbers)]
     lines = []
@@ -132,11 +132,11 @@ def _locks(rows: Rows) -> Blanks:
         if some := [each for each, is_first in zip(backups, begins, strict=True) if is_first in wanted]:
             ours, without = (mean(each[name] for each in some) for name in (names.REQUESTS, names.WITHOUT_LOCK))
             lines.append((title, _number(without, 0), _number(ours, 0), _number(ours / without, 2)))
-    most = max(map(figures.most_for_one_object, months.values()), default=None)
+    maximum = max(map(figures.max_for_one_object, months.values()), default=None)
     return {
         "chunks": _number(backups[0][names.CHUNKS] if backups else None, 0),
         "count": _number(len(backups) or None, 0),
-        "most": "not measured" if most is None else _number(most, 0),
+        "most": "not measured" if maximum is None else _number(maximum, 0),
         "nights": table(("mean requests per backup", "without lock", "with lock", "factor"), lines),
     }
 
@@ -234,7 +234,7 @@ def _median_mib(runs: Rows, counted: str) -> str:
 def _wide(rows: Rows) -> Blanks:
     def peak(action: str, tool: str, case: str) -> str:
         found = summary(rows, action, tool, case, "peak_mib")
-        return _number(found and found.most, 0)
+        return _number(found and found.maximum, 0)
 
     steps = {
         (action, case): (action, case) for action, case in product((names.FULL, names.RESTORE), names.MEMORY_FACTORS)
@@ -432,7 +432,7 @@ def _search(rows: Rows) -> Blanks:
 
 OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "headline": _headline,
-    "nights": _nights,
+    "nights": _days,
     "locks": _locks,
     "files": _files,
     "peers": _peers,

@@ -6,10 +6,10 @@ from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import SITE, running_operator
 from tests.bench.peers import compare
 from tests.fixtures import devices
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 
-def run(bench: Bench, stage: RealServices) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
     with devices.nodes(stage), running_operator(site, on_node=True) as operator:
         device = CinderbankJob(site, operator, names.OWN, "Device")

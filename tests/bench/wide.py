@@ -177,8 +177,8 @@ def _nearby(bench: Bench) -> None:
 def _layers(bench: Bench) -> None:
     with _set_up(bench, 768) as setup:
         tool = setup.job(CURRENT, setup.near)
-        for night in range(1 + LAYERS):
-            _change_blocks(setup.disk, night)
+        for day in range(1 + LAYERS):
+            _change_blocks(setup.disk, day)
             tool.run(tool.backup())
             tool.backed_up()
         layers = {len(entry.packs) for entry in tool.open_last().entries()}
@@ -194,7 +194,7 @@ def _layers(bench: Bench) -> None:
             wide_pod.copy_in_pods(bench, tool)
 
 
-def _change_blocks(disk: Path, night: int) -> None:
+def _change_blocks(disk: Path, day: int) -> None:
     with open(disk, "r+b") as file:
-        for offset in range(night * BLOCK_BYTES, disk.stat().st_size, CHANGED_EVERY * BLOCK_BYTES):
+        for offset in range(day * BLOCK_BYTES, disk.stat().st_size, CHANGED_EVERY * BLOCK_BYTES):
             os.pwrite(file.fileno(), os.urandom(BLOCK_BYTES), offset)

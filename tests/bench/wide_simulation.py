@@ -15,7 +15,7 @@ from cinderbank.stores.s3.ranges import split_object
 
 KIB, MIB = 1 << 10, 1 << 20
 CHUNK_BYTES = 4 * MIB
-LEAST_CHUNKS, MOST_CHUNKS = 6, 38
+MIN_CHUNKS, MAX_CHUNKS = 6, 38
 """Those of a restore with the chart's memory."""
 
 
@@ -31,8 +31,8 @@ class Link(NamedTuple):
 class Outcome(NamedTuple):
     seconds: float
     requests: int
-    most_connections: int
-    most_chunks: int
+    max_connections: int
+    max_chunks: int
     longest_chunk_seconds: float
 
 
@@ -54,12 +54,12 @@ class _Restore:
         self.now = 0.0
         self.limiter = RequestLimiter(link.concurrent_requests, clock=lambda: self.now)
         self.limiter.serves_ranges = link.serves_ranges
-        self.pool = PoolSize([self.limiter], [self.limiter], CHUNK_BYTES, LEAST_CHUNKS, MOST_CHUNKS)
+        self.pool = PoolSize([self.limiter], [self.limiter], CHUNK_BYTES, MIN_CHUNKS, MAX_CHUNKS)
         self.running: list[_Chunk] = []
 
     def try_start(self) -> int:
         """Start a chunk if the search and the limiter allow it, and return the number of its requests."""
-        free_requests = self.limiter.pace.allowed - self.limiter.pace.running
+        free_requests = self.limiter.state.allowed - self.limiter.state.running
         stored_bytes = int(CHUNK_BYTES * self._link.stored_share)
         ranges = len(split_object(stored_bytes, self.pool.ranges))
         if len(self.running) >= self.pool.chunks or ranges > free_requests:
@@ -93,17 +93,17 @@ class _Restore:
 
 def simulate(link: Link, chunks: int, seed: int = 0) -> Outcome:
     restore = _Restore(link, seed)
-    requests = most_connections = most_chunks = 0
+    requests = max_connections = max_chunks = 0
     longest_seconds = 0.0
     while chunks or restore.running:
         while chunks and (ranges := restore.try_start()):
             chunks -= 1
             requests += ranges
-        most_connections = max(most_connections, restore.limiter.pace.running)
-        most_chunks = max(most_chunks, len(restore.running))
+        max_connections = max(max_connections, restore.limiter.state.running)
+        max_chunks = max(max_chunks, len(restore.running))
         for each in restore.advance():
             longest_seconds = max(longest_seconds, restore.now - each.start.at)
-    return Outcome(restore.now, requests, most_connections, most_chunks, longest_seconds)
+    return Outcome(restore.now, requests, max_connections, max_chunks, longest_seconds)
 
 
 LINKS = {
@@ -126,5 +126,5 @@ if __name__ == "__main__":
         for gib in (2, 10):
             found = simulate(link, 256 * gib)
             speed = f"{found.seconds:9.1f}{1024 * gib / found.seconds:7.1f}{found.requests / (256 * gib):18.1f}"
-            most = f"{found.most_connections:13}{found.most_chunks:8}{found.longest_chunk_seconds:18.1f}"
-            print(f"{name:26}{gib:3}{speed}{most}")
+            maximum = f"{found.max_connections:13}{found.max_chunks:8}{found.longest_chunk_seconds:18.1f}"
+            print(f"{name:26}{gib:3}{speed}{maximum}")

@@ -1,4 +1,4 @@
-"""What happens to the disks of part `nights` in a day: a real PostgreSQL, a system disk, files that come and go.
+"""What happens to the disks of part `days` in a day: a real PostgreSQL, a system disk, files that come and go.
 
 `python -m tests.bench.workloads NAME NIGHTS FOLDER` lives through the days on a real ext4, and records each night. It
 needs root, and a mount namespace of its own. The amounts are for a disk of 1 GiB.
@@ -188,7 +188,7 @@ def _between(before: tuple[object, ...], after: tuple[object, ...]) -> Iterator[
         _run(*after)
 
 
-def record(workload: str, nights: int, folder: Path) -> None:
+def record(workload: str, days: int, folder: Path) -> None:
     """Night 0 is the disk before the first day. The file system is frozen for each night, as a hook would do it."""
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as work:
         disk, root = Path(work, "disk"), Path(work, "root")
@@ -198,11 +198,11 @@ def record(workload: str, nights: int, folder: Path) -> None:
         _run("mkfs.ext4", "-qF", "-b4096", "-Elazy_itable_init=0,lazy_journal_init=0", disk)
         recorder = Recorder(disk, folder)
         with _between(("mount", "-o", "loop,nodiscard", disk, root), ("umount", root)), DAYS[workload](root) as live:
-            for night in range(nights + 1):
-                if night:
-                    live(night)
+            for day in range(days + 1):
+                if day:
+                    live(day)
                 with _between(("fsfreeze", "-f", root), ("fsfreeze", "-u", root)):
-                    recorder.note(night)
+                    recorder.note(day)
 
 
 if __name__ == "__main__":

@@ -33,28 +33,28 @@ from tests.bench.recording import BLOCK_BYTES, Changes
 from tests.environment.paths import CLONE
 from tests.fakes.object_store import MemoryStore
 
-QUICK_NIGHTS = 12
-RESTORE_EACH_NIGHTS = 28
+QUICK_DAYS = 12
+RESTORE_EACH_DAYS = 28
 GROUP_BYTES = 64 * DEFAULT_CHUNK_BYTES
 CHUNK_BLOCKS, GROUP_BLOCKS = DEFAULT_CHUNK_BYTES // BLOCK_BYTES, GROUP_BYTES // BLOCK_BYTES
 MOVED_BLOCKS = 202
 """Each month by so many more: whole pages of 8 KiB, and no place twice."""
 
 
-def run(bench: Bench, workload: str, folder: Path, recorded_nights: int) -> None:
+def run(bench: Bench, workload: str, folder: Path, recorded_days: int) -> None:
     """In a process with the allocator's settings of a Job, which halve its CPU."""
-    nights = QUICK_NIGHTS if bench.options.quick else names.YEAR_NIGHTS
-    words = [sys.executable, "-m", __name__, *map(str, (folder, recorded_nights, nights))]
+    days = QUICK_DAYS if bench.options.quick else names.YEAR_DAYS
+    words = [sys.executable, "-m", __name__, *map(str, (folder, recorded_days, days))]
     with subprocess.Popen(words, cwd=CLONE, env={**os.environ, **TUNING_ENV}, stdout=subprocess.PIPE) as living:
         assert living.stdout is not None
-        for action, night, counts in map(json.loads, living.stdout):
-            bench.note(Measurement(action, names.OWN, workload, night, counts=counts))
+        for action, day, counts in map(json.loads, living.stdout):
+            bench.note(Measurement(action, names.OWN, workload, day, counts=counts))
     if living.returncode:
         raise subprocess.SubprocessError(f"the year of {workload}: exit {living.returncode}")
 
 
-def _live(folder: Path, recorded_nights: int, nights: int) -> None:
-    first, *month = _busiest_group(folder, recorded_nights)
+def _live(folder: Path, recorded_days: int, days: int) -> None:
+    first, *month = _busiest_group(folder, recorded_days)
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as work:
         disk = Path(work, "disk")
         with open(disk, "wb") as file:
@@ -62,15 +62,15 @@ def _live(folder: Path, recorded_nights: int, nights: int) -> None:
         first.write(disk)
         aged = _Bank(disk)
         aged.back_up()
-        for night in range(1, nights + 1):
-            months, day = divmod(night - 1, len(month))
+        for day_number in range(1, days + 1):
+            months, day = divmod(day_number - 1, len(month))
             moved(month[day], months * MOVED_BLOCKS).write(disk)
             aged.back_up()
-            if (nights - night) % RESTORE_EACH_NIGHTS == 0:
+            if (days - day_number) % RESTORE_EACH_DAYS == 0:
                 fresh = _Bank(disk)
                 fresh.back_up()
                 for action, bank in ((names.YEAR, aged), (names.YEAR_FIRST, fresh)):
-                    print(json.dumps([action, night, bank.restore()]), flush=True)
+                    print(json.dumps([action, day_number, bank.restore()]), flush=True)
 
 
 def moved(changes: Changes, blocks: int) -> Changes:
@@ -79,12 +79,12 @@ def moved(changes: Changes, blocks: int) -> Changes:
     return Changes(chunks * CHUNK_BLOCKS + (places + blocks) % CHUNK_BLOCKS, changes.blocks)
 
 
-def _busiest_group(folder: Path, nights: int) -> Iterator[Changes]:
+def _busiest_group(folder: Path, days: int) -> Iterator[Changes]:
     """The changes of the group in which chunks change most often, as those of a disk of its own."""
-    chunks = [np.unique(np.load(folder / f"{night}.npy") // CHUNK_BLOCKS) for night in range(1, nights + 1)]
+    chunks = [np.unique(np.load(folder / f"{day}.npy") // CHUNK_BLOCKS) for day in range(1, days + 1)]
     group = np.bincount(np.concatenate(chunks) * CHUNK_BLOCKS // GROUP_BLOCKS).argmax()
-    for night in range(nights + 1):
-        numbers, blocks = recording.changes(folder, night)
+    for day in range(days + 1):
+        numbers, blocks = recording.changes(folder, day)
         inside = numbers // GROUP_BLOCKS == group
         yield Changes(numbers[inside] % GROUP_BLOCKS, blocks[inside])
 
@@ -103,7 +103,7 @@ class _Bank:
         backup_id = self._mint.mint_backup_id()
         self._bank.open_session(SITE, backup_id, VOLUME)
         run_backup(backup_of(self._disk, backup_id), self._bank, None, ProgressMeter(GROUP_BYTES, lambda _: None))
-        self._bank.seal(SITE, backup_id, VOLUME)
+        self._bank.commit(SITE, backup_id, VOLUME)
         if self._last is not None:
             self._bank.delete(SITE, self._last)
         self._last = backup_id

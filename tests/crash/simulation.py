@@ -15,16 +15,16 @@ from cinderbank.runs.steps import OfflineContext, ReconcileContext
 from tests.builders import BACKUP_ID, backup_record, backup_request, restore_record
 from tests.fakes.bank import FakeBank, Session
 from tests.fakes.cinder import FakeCinder
-from tests.fakes.claims import FakeClaims
 from tests.fakes.clock import FakeClock, FakeIdentities
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Crash, Faults, When
 from tests.fakes.glance import FakeGlance
 from tests.fakes.key_manager import FakeKeyManager
+from tests.fakes.pvcs import FakePvcs
 from tests.fakes.records import FakeObject
 from tests.fakes.transfers import FakeTransfers
 
-TICKS_AT_MOST = 600
+RECONCILIATIONS_AT_MOST = 600
 OPERATOR_RESTART_SECONDS = 2.0
 
 
@@ -38,7 +38,7 @@ class CrashSite:
         self.cloud = FakeCloud(self.clock, self.faults)
         self.bank = FakeBank(self.faults)
         self.transfers = FakeTransfers(self.cloud, self.bank)
-        self.claims = FakeClaims(self.cloud, self.faults)
+        self.pvcs = FakePvcs(self.cloud, self.faults)
         self.identities = FakeIdentities()
         self.steps: list[str] = []
         self.results: list[ReconcileResult] = []
@@ -55,7 +55,7 @@ class CrashSite:
             transfers=self.transfers,
             identities=self.identities,
             site="site-a",
-            claims=self.claims,
+            pvcs=self.pvcs,
             key_manager=FakeKeyManager(self.cloud),
             ceph=self.ceph,
             devices=self.transfers.devices,
@@ -69,7 +69,7 @@ class BackupSimulation(CrashSite):
         record = backup_record(request=backup_request(**request))
         self.stored: FakeObject = FakeObject(record, self.faults)
 
-    def tick(self) -> ReconcileResult:
+    def reconcile(self) -> ReconcileResult:
         return reconcile_run(BACKUP, self.stored.record, self.world())
 
     def blocked(self, error: CinderbankError) -> ReconcileResult:
@@ -103,7 +103,7 @@ class RestoreSimulation(CrashSite):
         record = replace(record, request=replace(record.request, **request))
         self.stored: FakeObject = FakeObject(record, self.faults)
 
-    def tick(self) -> ReconcileResult:
+    def reconcile(self) -> ReconcileResult:
         return reconcile_run(RESTORE, self.stored.record, self.world())
 
     def request(self, **changes: Any) -> None:
@@ -151,17 +151,17 @@ def run(
     simulation: Simulation,
     *,
     until: Callable[[Simulation], bool] | None = None,
-    ticks: int = TICKS_AT_MOST,
+    reconciliations: int = RECONCILIATIONS_AT_MOST,
     each: Callable[[], None] = lambda: None,
 ) -> Simulation:
     """Tick until nothing is left to do (or `until`), restarting the operator after each crash. `each` is called before
     every tick."""
-    for _ in range(ticks):
+    for _ in range(reconciliations):
         each()
         if simulation.stored.gone or (until is not None and until(simulation)):
             return simulation
         try:
-            result = simulation.tick()
+            result = simulation.reconcile()
         except Crash:
             simulation.crashes += 1
             simulation.clock.advance(OPERATOR_RESTART_SECONDS)

@@ -36,13 +36,13 @@ def assert_no_leftovers(world: CrashSite) -> None:
 
 
 def assert_backed_up(simulation: BackupSimulation) -> None:
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert memory.outcome.final
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert state.outcome.final
     assert simulation.cloud.snapshots_made == 1
-    sealed = [s for s in simulation.bank.sessions.values() if s.sealed and not s.has_tombstone]
-    assert [s.content for s in sealed] == ["data"]
-    assert not sealed[0].intent
+    committed = [s for s in simulation.bank.sessions.values() if s.committed and not s.has_tombstone]
+    assert [s.content for s in committed] == ["data"]
+    assert not committed[0].intent
     assert not simulation.stored.record.identity.has_finalizer
     assert_no_leftovers(simulation)
 
@@ -51,7 +51,7 @@ def test_clean_run() -> None:
     simulation = BackupSimulation()
     run(simulation)
     assert_backed_up(simulation)
-    assert simulation.stored.record.memory.content_hash == b"data".hex()
+    assert simulation.stored.record.state.content_hash == b"data".hex()
     phases = [report.phase for report in simulation.stored.reports]
     order = list(dict.fromkeys(phases))
     assert order == [
@@ -129,11 +129,11 @@ def test_two_operators_never_both_create() -> None:
     run(simulation, until=lambda s: s.steps[-1:] == ["ChooseTransport"])
     old = simulation.stored.record
     stale = simulation.stored.open()
-    simulation.tick()
+    simulation.reconcile()
     made = simulation.cloud.snapshots_made
     assert made == 1
     with pytest.raises(Conflict):
-        stale.remember(old.memory, simulation.stored.reports[-1])
+        stale.remember(old.state, simulation.stored.reports[-1])
     run(simulation)
     assert_backed_up(simulation)
 
@@ -149,13 +149,13 @@ def interrupt(simulation: BackupSimulation, how: str) -> None:
 
 
 def assert_canceled(simulation: BackupSimulation, how: str) -> None:
-    assert all(not s.sealed for s in simulation.bank.sessions.values())
+    assert all(not s.committed for s in simulation.bank.sessions.values())
     assert simulation.bank.sessions == {}, "the unsealed session is left in the bank"
     assert_no_leftovers(simulation)
     if how == "delete":
         assert simulation.stored.gone
     else:
-        outcome = simulation.stored.record.memory.outcome
+        outcome = simulation.stored.record.state.outcome
         assert outcome is not None and outcome.phase is Phase.CANCELED and outcome.final
         assert not simulation.stored.record.identity.has_finalizer
 
@@ -217,7 +217,7 @@ def test_delete_policy_takes_the_data_along(point: tuple[int, str]) -> None:
     run(simulation)
     assert simulation.stored.gone
     session = simulation.bank.sessions[BACKUP]
-    assert session.has_tombstone and not session.sealed
+    assert session.has_tombstone and not session.committed
     assert_no_leftovers(simulation)
 
 
@@ -227,11 +227,11 @@ def test_deleting_a_committed_backup_that_is_still_cleaned_up_keeps_its_data() -
     simulation.stored.delete()
     run(simulation)
     assert simulation.stored.gone
-    assert simulation.bank.sessions[BACKUP].sealed
+    assert simulation.bank.sessions[BACKUP].committed
     assert_no_leftovers(simulation)
 
 
-def test_a_cancel_after_the_seal_comes_too_late() -> None:
+def test_a_cancel_after_the_commit_record_comes_too_late() -> None:
     simulation = BackupSimulation()
     simulation.faults.fail_next("seal", OutcomeUnknown("no answer"), when="after")
     run(simulation, until=lambda s: "seal" in s.faults.effects)
@@ -243,15 +243,15 @@ def test_a_cancel_after_the_seal_comes_too_late() -> None:
 def test_terminal_states_never_change() -> None:
     simulation = BackupSimulation()
     run(simulation)
-    memory, report = simulation.stored.record.memory, simulation.stored.report
+    state, report = simulation.stored.record.state, simulation.stored.report
     simulation.cloud.volumes.clear()
     simulation.bank.sessions.clear()
     simulation.request(cancel=True)
-    result = simulation.tick()
+    result = simulation.reconcile()
     assert (result.step, result.requeue_after_seconds) == ("Idle", None)
     blocked = simulation.blocked(Unavailable("the bank is gone"))
     assert blocked.requeue_after_seconds is None
-    assert (simulation.stored.record.memory, simulation.stored.report) == (memory, report)
+    assert (simulation.stored.record.state, simulation.stored.report) == (state, report)
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def no_keys(writes: bool) -> tuple[CephAccess, ...]:
 
 def site(kind: str, then: str = "Device", cluster: str = "same project", **request: Any) -> Any:
     """`then` is the transport that Auto would choose without Ceph."""
-    request |= {"dry run": {"dry_run": True}, "pvc": {"claim": test_pvcs.CLAIM}}.get(kind, {})
+    request |= {"dry run": {"dry_run": True}, "pvc": {"pvc": test_pvcs.PVC}}.get(kind, {})
     made = test_devices.site(kind, cluster, **request)
     made.ceph = keys
     if then == "Glance":
@@ -49,9 +49,9 @@ def site(kind: str, then: str = "Device", cluster: str = "same project", **reque
 def assert_done(kind: str, simulation: Any) -> Any:
     if kind != "pvc":
         return test_devices.assert_done(kind, simulation)
-    memory = finish(simulation)
+    state = finish(simulation)
     test_pvcs.assert_claimed(simulation)
-    return memory
+    return state
 
 
 def after(step: str, simulation: Any) -> Any:
@@ -60,7 +60,7 @@ def after(step: str, simulation: Any) -> Any:
 
 def edit(simulation: Any, **status: Any) -> None:
     record = simulation.stored.record
-    simulation.stored.change(replace(record, memory=replace(record.memory, **status)))
+    simulation.stored.change(replace(record, state=replace(record.state, **status)))
 
 
 def warnings(simulation: Any) -> list[str]:
@@ -71,8 +71,8 @@ def last_status(kind: str, simulation: Any) -> Any:
     """Writes the status of each tick through the API model, which must return the same memory."""
     model, status = VolumeBackupStatus if kind == "backup" else VolumeRestoreStatus, None
     for result in simulation.results:
-        status = model.of(result.memory, result.report, status, 1, simulation.clock.now()).dump()
-        assert model.remembered(status) == result.memory
+        status = model.of(result.state, result.report, status, 1, simulation.clock.now()).dump()
+        assert model.remembered(status) == result.state
     assert KEY not in repr((simulation.results, simulation.stored.events, simulation.transfers.in_ceph))
     return status
 
@@ -122,15 +122,15 @@ def test_a_crash_or_a_cancel_at_every_effect(kind: str, course: str) -> None:
     expected = assert_done(kind, clean)
     for point in crash_points(range(clean.faults.begun), STRIDE):
         crashed, canceled = prepared(point), prepared(point)
-        memory = assert_done(kind, crashed)
-        assert (crashed.crashes, memory.transport, memory.no_ceph) == (1, expected.transport, expected.no_ceph)
+        state = assert_done(kind, crashed)
+        assert (crashed.crashes, state.transport, state.no_ceph) == (1, expected.transport, expected.no_ceph)
         assert course != "ChangeMissed" or crashed.transfers.in_ceph[-1].reads_everything
         run(canceled, until=lambda it: it.crashes > 0).request(cancel=True)
         if finish(canceled).outcome.phase is Phase.COMPLETED:
             assert_done(kind, canceled)
         else:
             assert_failed(canceled, "Canceled")
-            assert not canceled.claims.claims and not canceled.claims.volumes
+            assert not canceled.pvcs.pvcs and not canceled.pvcs.volumes
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -146,7 +146,7 @@ def test_a_job_that_is_a_child_process_dies_with_the_operator(kind: str) -> None
 def test_while_the_job_runs_only_a_new_volume_is_watched(kind: str) -> None:
     simulation = after("StartTransfer", site(kind))
     simulation.faults.reads.clear()
-    [temporary] = simulation.tick().report.temporaries
+    [temporary] = simulation.reconcile().report.temporaries
     asked = [each for each in simulation.faults.reads if each != "beat"]
     assert (temporary.kind, asked) == (("snapshot", []) if kind == "backup" else ("volume", ["volumes_tagged"]))
 
@@ -165,7 +165,7 @@ def test_a_run_that_does_not_use_ceph_sends_the_same_requests_as_without_it(kind
 
 
 def withdraw_keys(simulation: Any) -> None:
-    run(simulation, until=lambda it: intents.has_created(it.stored.record.memory)).ceph = no_keys
+    run(simulation, until=lambda it: intents.has_created(it.stored.record.state)).ceph = no_keys
 
 
 FAULTS: dict[str, Callable[[Any], None]] = {
@@ -194,8 +194,8 @@ def test_auto_falls_back_with_the_same_snapshot_and_ceph_fails(kind: str, reason
 def test_all_three_transports_are_tried(kind: str) -> None:
     simulation = site(kind, cluster="other project, no slot")
     simulation.transfers.ceph_failure = UNUSABLE
-    memory = assert_done(kind, simulation)
-    assert (memory.no_ceph.reason, memory.no_device.reason) == ("CephUnusable", "AttachFailed")
+    state = assert_done(kind, simulation)
+    assert (state.no_ceph.reason, state.no_device.reason) == ("CephUnusable", "AttachFailed")
 
 
 @pytest.mark.parametrize("kind", [*KINDS, "dry run"])
@@ -220,8 +220,8 @@ def test_one_failure_that_may_have_other_causes_is_retried_with_ceph(reason: str
 def test_after_the_keys_are_withdrawn_the_running_job_finishes_and_no_other_gets_them(kind: str, ceph: Any) -> None:
     simulation = after("StartTransfer", site(kind))
     simulation.ceph = ceph
-    memory = assert_done(kind, simulation)
-    assert (memory.transport, bool(memory.no_ceph)) == (("Device", True) if kind == "drill" else ("Ceph", False))
+    state = assert_done(kind, simulation)
+    assert (state.transport, bool(state.no_ceph)) == (("Device", True) if kind == "drill" else ("Ceph", False))
     assert len(simulation.transfers.in_ceph) == 1
 
 
@@ -251,7 +251,7 @@ def test_a_written_volume_outlasts_a_long_outage_of_cinder() -> None:
     simulation = after("FinishVolume", site("restore"))
     simulation.faults.fail_next("volumes_tagged", Unavailable("down"), times=20)
     for _ in range(20):
-        simulation.tick()
+        simulation.reconcile()
         simulation.clock.advance(2000)
     assert assert_done("restore", simulation).outcome.reason == "Restored"
 
@@ -272,18 +272,18 @@ def test_ceph_is_configured_while_a_backup_waits_for_its_device() -> None:
 def test_an_encrypted_volume_uses_a_device(kind: str) -> None:
     simulation = test_devices.encrypted(kind)
     simulation.ceph = keys
-    memory = finish(simulation)
-    assert (memory.outcome.phase, memory.transport) == (Phase.COMPLETED, Transport.DEVICE)
-    assert "encrypts" in memory.no_ceph.message and not simulation.transfers.in_ceph
+    state = finish(simulation)
+    assert (state.outcome.phase, state.transport) == (Phase.COMPLETED, Transport.DEVICE)
+    assert "encrypts" in state.no_ceph.message and not simulation.transfers.in_ceph
 
 
 @pytest.mark.parametrize("then", ["Device", "Glance"])
 def test_plaintext_is_not_written_into_the_image_of_an_encrypted_type(then: str) -> None:
     simulation = site("restore", then, wanted=PlacementRequest("luks"), size_gib=2)
     simulation.cloud.volume_types.append("luks")
-    memory = run(simulation).stored.record.memory
-    assert memory.outcome.reason == "Restored" and len(simulation.cloud.volumes) == 1
-    assert "encrypts" in memory.no_ceph.message and not simulation.transfers.in_ceph
+    state = run(simulation).stored.record.state
+    assert state.outcome.reason == "Restored" and len(simulation.cloud.volumes) == 1
+    assert "encrypts" in state.no_ceph.message and not simulation.transfers.in_ceph
 
 
 # Missed changes.
@@ -318,7 +318,7 @@ def test_a_full_backup_reads_everything() -> None:
 def test_a_status_that_says_ceph_gets_no_key(kind: str) -> None:
     simulation = site(kind)
     simulation.ceph = no_keys
-    run(simulation, until=lambda it: intents.has_created(it.stored.record.memory))
+    run(simulation, until=lambda it: intents.has_created(it.stored.record.state))
     edit(simulation, transport=Transport.CEPH, no_ceph=None)
     assert assert_done(kind, simulation).no_ceph.reason == "CephNotAllowed" and not simulation.transfers.in_ceph
 
@@ -328,10 +328,10 @@ def test_a_snapshot_from_the_spec_is_not_read_from_ceph() -> None:
     simulation.ceph = keys
     edit(after("OpenSession", simulation), transport=Transport.CEPH, no_ceph=None)
     test_given_snapshot.assert_backed_up(run(simulation))
-    assert "snapshotID" in simulation.stored.record.memory.no_ceph.message and not simulation.transfers.in_ceph
+    assert "snapshotID" in simulation.stored.record.state.no_ceph.message and not simulation.transfers.in_ceph
 
 
-def test_a_reader_cannot_borrow_the_snapshot_of_another_backup_by_copying_its_status() -> None:
+def test_a_reader_cannot_reuse_the_snapshot_of_another_backup_by_copying_its_status() -> None:
     simulation = after("CreateSnapshot", site("backup"))
     record = simulation.stored.record
     simulation.stored.change(replace(record, identity=replace(record.identity, uid="uid-of-the-reader")))
@@ -349,7 +349,7 @@ def test_a_source_of_another_project_is_not_read(step: str, reason: str) -> None
 def test_a_volume_that_is_encrypted_although_the_status_denies_it_is_not_read() -> None:
     simulation = after("PinSource", test_devices.encrypted("backup"))
     simulation.ceph = keys
-    source = replace(simulation.stored.record.memory.source, encrypted=False, encryption=None)
+    source = replace(simulation.stored.record.state.source, encrypted=False, encryption=None)
     edit(simulation, source=source, transport=Transport.CEPH)
     assert "retyped" in assert_failed(simulation, "EncryptedVolume") and not simulation.transfers.in_ceph
 
@@ -365,7 +365,7 @@ def test_ids_in_the_intents_reach_no_job(kind: str) -> None:
     else:
         edit(simulation, created_volume_id=other.id)
     forged = [StepIntent(step, simulation.clock.now(), 1, each, seen=True) for step, each in ids.items()]
-    edit(simulation, intents=(*simulation.stored.record.memory.intents, *forged))
+    edit(simulation, intents=(*simulation.stored.record.state.intents, *forged))
     assert finish(simulation).transport is Transport.CEPH
     opened = {each for image in simulation.transfers.in_ceph for each in (image.volume_id, image.snapshot_id)}
     assert opened and opened.isdisjoint({other.id, snapshot.id})

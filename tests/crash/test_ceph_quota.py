@@ -36,7 +36,7 @@ def transports(project):
     return [project.raw(key)["status"]["transport"] for key in project.keys]
 
 
-def test_backups_take_turns_at_the_quota_for_one_snapshot(project):
+def test_backups_alternate_at_the_quota_for_one_snapshot(project):
     for _ in range(3):
         project.backup(10)
     project.leave(volumes=0, snapshots=1, gigabytes=10, per_volume_gigabytes=1).all_complete()

@@ -41,12 +41,12 @@ def finish(simulation):
 
     run(simulation, each=check)
     del simulation.cloud.volumes["old"]
-    return simulation.stored.record.memory
+    return simulation.stored.record.state
 
 
-def why_full(memory):
-    [message] = [each.message for each in memory.placement.warnings if each.reason == DELTA_NOT_USED]
-    assert memory.delta_from is None and message in memory.outcome.message
+def why_full(state):
+    [message] = [each.message for each in state.placement.warnings if each.reason == DELTA_NOT_USED]
+    assert state.delta_from is None and message in state.outcome.message
     return message
 
 
@@ -70,11 +70,11 @@ def test_a_clone_that_fails_is_replaced_without_a_retry_or_more_quota(transport,
     simulation = site(transport, cluster=cluster, retry_limit=0)
     simulation.cloud.quotas[""] = {"volumes": 2}
     FAULTS[fault](simulation)
-    memory = finish(simulation)
+    state = finish(simulation)
     assert assert_done("restore", simulation).transport == transport and not simulation.cloud.over_quota
-    source = simulation.cloud.volumes[memory.created_volume_id].source_volume_id
+    source = simulation.cloud.volumes[state.created_volume_id].source_volume_id
     assert last_status("restore", simulation).get("deltaFrom") == source
-    assert source == "old" if fault == "none" else fault in why_full(memory)
+    assert source == "old" if fault == "none" else fault in why_full(state)
 
 
 @pytest.mark.parametrize("fault", ["none", "refused", "status error", "DeviceFailed"])
@@ -127,7 +127,7 @@ def test_the_closest_suitable_volume_of_the_lineage_is_chosen():
         simulation.bank.sessions[BACKUP_ID].source = replace(OLD, metadata=marks)
         for each in volume_ids:
             simulation.cloud.add_volume(each, name=f"the {each}", metadata={} if each in ("origin", "x") else marks)
-        return run(simulation).stored.record.memory.delta_from
+        return run(simulation).stored.record.state.delta_from
 
     assert choice("origin", "parent", "cousin", size_gib=2) == "old"
     assert choice("origin", "parent", "cousin") == "parent"
@@ -140,8 +140,8 @@ def test_the_closest_suitable_volume_of_the_lineage_is_chosen():
 def test_a_type_that_this_site_lacks_is_replaced_by_that_of_the_old_volume():
     simulation = site(old={"volume_type": "slow"})
     simulation.bank.sessions[BACKUP_ID].source = replace(OLD, volume_type="only at the other site")
-    memory = finish(simulation)
-    assert (memory.delta_from, memory.placement.volume_type, memory.placement.warnings) == ("old", "slow", ())
+    state = finish(simulation)
+    assert (state.delta_from, state.placement.volume_type, state.placement.warnings) == ("old", "slow", ())
 
 
 @pytest.mark.parametrize("error", [Unavailable("down"), OutcomeUnknown("no response"), Conflict("it is detaching")])

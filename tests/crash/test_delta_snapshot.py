@@ -25,9 +25,9 @@ def site(fault="none", **request):
 
 
 def finish(simulation):
-    memory = test_delta.finish(simulation)
-    assert not simulation.cloud.snapshots and not memory.intents
-    return memory
+    state = test_delta.finish(simulation)
+    assert not simulation.cloud.snapshots and not state.intents
+    return state
 
 
 def condition(simulation, name):
@@ -68,11 +68,11 @@ WARNINGS = {"snapshot": [], "clone": [SNAPSHOT_NOT_USED], "nothing": [DELTA_NOT_
 def test_a_fallback_needs_no_retry_and_is_reported(fault):
     start = FAULTS[fault][1]
     simulation = site(fault, retry_limit=0)
-    memory = finish(simulation)
+    state = finish(simulation)
     assert_done("restore", simulation)
-    volume = simulation.cloud.volumes[memory.created_volume_id]
+    volume = simulation.cloud.volumes[state.created_volume_id]
     assert (bool(volume.snapshot_id), bool(volume.source_volume_id)) == (start == "snapshot", start == "clone")
-    assert [each.reason for each in memory.placement.warnings] == WARNINGS[start]
+    assert [each.reason for each in state.placement.warnings] == WARNINGS[start]
     assert last_status("restore", simulation).get("deltaUsesSnapshot", False) == (start == "snapshot")
     assert not simulation.cloud.over_quota
 
@@ -89,7 +89,7 @@ def test_a_crash_a_cancel_or_a_deletion_at_every_effect(fault):
         assert_done("restore", crashed)
 
         def is_due(it, effect=point[0]):
-            return it.faults.begun > effect or it.stored.record.memory.is_final
+            return it.faults.begun > effect or it.stored.record.state.is_final
 
         run(canceled, until=is_due).request(cancel=True)
         if finish(canceled).outcome.phase is Phase.COMPLETED:
@@ -127,7 +127,7 @@ def test_a_snapshot_that_cannot_be_deleted_is_reported_and_tried_again():
 def test_a_snapshot_that_appears_after_the_end_is_deleted_but_not_that_of_a_user():
     simulation = site()
     simulation.faults.fail_next("create_snapshot", OutcomeUnknown("no response"))
-    run(simulation, until=lambda it: it.stored.record.memory.is_final and not it.cloud.snapshots)
+    run(simulation, until=lambda it: it.stored.record.state.is_final and not it.cloud.snapshots)
     snapshot_of(simulation, "old", delta_snapshot_name("uid-1"), {RESTORE_TAG: "uid-1"})
     users = snapshot_of(simulation, "old", "mine", {RESTORE_TAG: "uid-1"})
     assert [*run(simulation).cloud.snapshots] == [users.id]
@@ -159,7 +159,7 @@ def backup_with_parent(kind, transport="Device"):
 
 
 def outcome_of(simulation):
-    outcome = run(simulation).stored.record.memory.outcome
+    outcome = run(simulation).stored.record.state.outcome
     assert ("Seal" in simulation.steps) == (outcome.phase is Phase.COMPLETED)
     assert condition(simulation, "CleanedUp").status == "True"
     last_status("backup", simulation)
@@ -196,7 +196,7 @@ def test_a_backup_does_not_wait_for_the_flattening_for_ever(has_users_snapshot):
         simulation.request(volume_id=None, snapshot_id=given.id)
     parent.next = [(simulation.cloud.after(0), "deleting")]
     run(simulation, until=lambda it: it.stored.reports and condition(it, "Stalled").status == "True")
-    assert simulation.stored.record.memory.outcome is None
+    assert simulation.stored.record.state.outcome is None
     outcome = outcome_of(simulation)
     assert outcome.reason == "VolumeBusy" and parent.id in outcome.message and "reset" in outcome.message
 

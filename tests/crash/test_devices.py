@@ -12,7 +12,7 @@ from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota, Unavailable, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeId
 from cinderbank.restore.placement import PlacementRequest
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from cinderbank.runs.intents import UNFINISHED
 from cinderbank.runs.state import Phase, RunTimeouts, Transport
 from tests.builders import BACKUP_ID
@@ -51,21 +51,21 @@ def finish(simulation: Any) -> Any:
             assert volume.content == "data" or volume.name.startswith("cinderbank-")
 
     run(simulation, each=check)
-    assert simulation.stored.record.memory.outcome.final
+    assert simulation.stored.record.state.outcome.final
     assert simulation.transfers.devices.observe() is None
     assert not [
         result.error for result in simulation.results if result.error and result.error.reason == "InternalError"
     ]
-    return simulation.stored.record.memory
+    return simulation.stored.record.state
 
 
 def assert_done(kind: str, simulation: Any) -> Any:
-    memory = finish(simulation)
-    assert memory.outcome.phase is Phase.COMPLETED, memory.outcome
+    state = finish(simulation)
+    assert state.outcome.phase is Phase.COMPLETED, state.outcome
     checks: dict[str, Callable[[Any], None]] = {"backup": assert_backed_up, "restore": assert_restored}
     checks.get(kind, assert_nothing_left)(simulation)
     assert all(not volume.project for volume in simulation.cloud.volumes.values())
-    return memory
+    return state
 
 
 def assert_failed(simulation: Any, reason: str) -> str:
@@ -80,11 +80,11 @@ def assert_failed(simulation: Any, reason: str) -> str:
 @pytest.mark.parametrize("stride", sample_and_all(17, 1))
 def test_a_crash_or_a_cancel_at_every_effect(kind: str, cluster: str, stride: int) -> None:
     clean = site(kind, cluster)
-    memory = assert_done(kind, clean)
+    state = assert_done(kind, clean)
     if "no slot" in cluster:
-        assert memory.no_device.reason == "AttachFailed" and "max volume count" in memory.no_device.message
+        assert state.no_device.reason == "AttachFailed" and "max volume count" in state.no_device.message
     else:
-        assert (memory.transport, memory.no_device) == (Transport.DEVICE, None)
+        assert (state.transport, state.no_device) == (Transport.DEVICE, None)
         assert not [verb for verb in clean.faults.effects if "image" in verb]
         assert clean.transfers.devices.attachments == (2 if kind == "drill" else 1)
     for effect in every(stride, range(clean.faults.begun)):
@@ -114,16 +114,16 @@ def nearly_empty(kind: str) -> Any:
 @pytest.mark.parametrize("kind", ["backup", "restore"])
 def test_auto_attaches_a_nearly_empty_volume_and_asks_glance_nothing(kind: str) -> None:
     simulation = nearly_empty(kind)
-    memory = finish(simulation)
-    assert (memory.outcome.phase, memory.transport, memory.no_device) == (Phase.COMPLETED, Transport.DEVICE, None)
+    state = finish(simulation)
+    assert (state.outcome.phase, state.transport, state.no_device) == (Phase.COMPLETED, Transport.DEVICE, None)
     assert not [verb for verb in (*simulation.faults.tried, *simulation.faults.reads) if "image" in verb]
 
 
 def test_a_small_volume_that_now_contains_a_disk_image_of_its_own_size_is_backed_up_exactly() -> None:
     simulation = nearly_empty("backup")
     simulation.cloud.volumes["source"].content = content = "qcow2 of 1024 MiB: inner"
-    memory = run(simulation).stored.record.memory
-    assert simulation.bank.sessions[memory.backup_id].content == content
+    state = run(simulation).stored.record.state
+    assert simulation.bank.sessions[state.backup_id].content == content
 
 
 @pytest.mark.parametrize("verb", ["offer_volume", "accept_volume", "create_persistentvolume", "update_volume"])
@@ -158,8 +158,8 @@ def test_auto_falls_back_and_device_fails_with_the_reason(kind: str, reason: str
     auto, device = site(kind, "other project", retry_limit=0), site(kind, "other project", transport=Transport.DEVICE)
     for each in (auto, device):
         FAULTS[reason](each)
-    memory = assert_done(kind, auto)
-    assert memory.transport is not Transport.DEVICE and memory.no_device.reason == reason
+    state = assert_done(kind, auto)
+    assert state.transport is not Transport.DEVICE and state.no_device.reason == reason
     assert_failed(device, reason)
 
 
@@ -167,7 +167,7 @@ def test_auto_falls_back_and_device_fails_with_the_reason(kind: str, reason: str
 def test_an_outage_of_nova_does_not_fail_a_requested_device(kind: str) -> None:
     simulation = site(kind, transport=Transport.DEVICE)
     simulation.transfers.devices.refusal = Unavailable("Nova does not answer")
-    run(simulation, until=lambda it: it.stored.record.memory.failures > 5)
+    run(simulation, until=lambda it: it.stored.record.state.failures > 5)
     simulation.transfers.devices.refusal = None
     assert_done(kind, simulation)
 
@@ -191,7 +191,7 @@ def test_somebody_removes_the_mark_of_the_unfinished_volume(cluster: str) -> Non
 def test_an_emptied_status_loses_no_finished_volume_and_leaves_no_other(step: str) -> None:
     simulation = site("restore", "other project")
     run(simulation, until=lambda it: step in it.steps)
-    simulation.stored.change(replace(simulation.stored.record, memory=RestoreMemory()))
+    simulation.stored.change(replace(simulation.stored.record, state=RestoreState()))
     simulation.transfers.attempts.clear()
     assert finish(simulation).outcome.reason == "Restored"
     left = [(each.name, each.project) for each in simulation.cloud.volumes.values()]
@@ -243,10 +243,10 @@ def test_its_plain_text_is_written_only_to_a_volume_that_is_encrypted_as_before(
 
 
 @pytest.mark.parametrize("was_encrypted", [False, True])
-def test_through_glance_an_encrypted_volume_needs_room_for_its_header(was_encrypted: bool) -> None:
+def test_through_glance_an_encrypted_volume_needs_space_for_its_header(was_encrypted: bool) -> None:
     for size_gib, reason, volumes in ((None, "TargetTooSmall", 0), (2, "Restored", 1)):
         simulation = encrypted("restore", transport=Transport.RAW, size_gib=size_gib)
         if not was_encrypted:
             simulation.bank.sessions[BACKUP_ID].tags = {}
         run(simulation)
-        assert (simulation.stored.record.memory.outcome.reason, len(simulation.cloud.volumes)) == (reason, volumes)
+        assert (simulation.stored.record.state.outcome.reason, len(simulation.cloud.volumes)) == (reason, volumes)

@@ -55,7 +55,7 @@ POINTS = [(n, when) for n in range(EFFECTS) for when in ("before", "after")]
 
 
 def outcome_of(simulation: RestoreSimulation) -> RunOutcome:
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.final
     return outcome
 
@@ -74,7 +74,7 @@ def assert_verified(simulation: RestoreSimulation) -> None:
     assert_nothing_left(simulation)
     assert (outcome_of(simulation).phase, outcome_of(simulation).reason) == (Phase.COMPLETED, "Verified")
     assert simulation.bank.different == set()
-    assert simulation.stored.record.memory.created_volume_id is None
+    assert simulation.stored.record.state.created_volume_id is None
 
 
 def verified(simulation: RestoreSimulation) -> Condition:
@@ -104,7 +104,7 @@ def test_clean_run() -> None:
 
     def look(simulation: Simulation) -> bool:
         images.update(image.disk_format for image in simulation.cloud.images.values())
-        return simulation.stored.record.memory.outcome is not None
+        return simulation.stored.record.state.outcome is not None
 
     run(simulation, until=look)
     run(simulation)
@@ -208,9 +208,9 @@ def assert_different(simulation: RestoreSimulation) -> None:
     assert (outcome.phase, outcome.reason) == (Phase.FAILED, "DrillFoundDifference")
     assert "512 bytes" in outcome.message and "1024-1535" in outcome.message
     assert simulation.bank.different == {BACKUP_ID}
-    memory = simulation.stored.record.memory
-    assert memory.transport is Transport.RAW, "a raw image has to show it"
-    assert memory.different is not None
+    state = simulation.stored.record.state
+    assert state.transport is Transport.RAW, "a raw image has to show it"
+    assert state.different is not None
     assert (verified(simulation).status, verified(simulation).reason) == ("False", "DrillFoundDifference")
 
 
@@ -243,7 +243,7 @@ def test_a_difference_of_a_converted_image_alone_is_not_believed() -> None:
     assert_verified(simulation)
 
 
-def no_room(simulation: RestoreSimulation) -> None:
+def queue_error(simulation: RestoreSimulation) -> None:
     simulation.faults.fail_next("create_volume", OverQuota("no room"), times=3)
 
 
@@ -276,7 +276,7 @@ def test_a_drill_that_can_not_be_run_says_nothing_about_the_backup(
 
 def test_a_quota_is_waited_for() -> None:
     simulation = drill()
-    no_room(simulation)
+    queue_error(simulation)
     run(simulation)
     assert_verified(simulation)
 
@@ -298,7 +298,7 @@ def test_a_fall_back_while_reading_back(formats: tuple[str, ...]) -> None:
     )
     run(simulation)
     assert_verified(simulation)
-    assert simulation.stored.record.memory.transport is Transport.RAW
+    assert simulation.stored.record.state.transport is Transport.RAW
 
 
 def test_a_volume_that_vanishes_is_made_again() -> None:
@@ -351,13 +351,13 @@ def test_a_difference_waits_until_it_can_be_reported() -> None:
 def test_a_difference_that_can_never_be_reported_ends_and_is_told(error: CinderbankError) -> None:
     simulation = drill_that_finds_a_difference()
     simulation.faults.fail_next("report_difference", error, times=MAX_REPORT_TRIES)
-    run(simulation, ticks=4000)
+    run(simulation, reconciliations=4000)
     assert_nothing_left(simulation)
     outcome = outcome_of(simulation)
     assert (outcome.phase, outcome.reason) == (Phase.FAILED, "DrillFoundDifference")
     assert "1024-1535" in outcome.message and "could not be reported in the bank" in outcome.message
     assert "keys say no" in outcome.message
-    assert simulation.stored.record.memory.different is not None
+    assert simulation.stored.record.state.different is not None
     assert simulation.bank.different == set()
     assert "DifferenceNotReported" in [event[0] for event in simulation.stored.events]
 
@@ -365,7 +365,7 @@ def test_a_difference_that_can_never_be_reported_ends_and_is_told(error: Cinderb
 def test_a_difference_waits_for_a_bank_that_is_away_as_long_as_it_takes() -> None:
     simulation = drill_that_finds_a_difference()
     simulation.faults.fail_next("report_difference", Unavailable("away"), times=MAX_REPORT_TRIES + 5)
-    run(simulation, ticks=4000)
+    run(simulation, reconciliations=4000)
     assert_different(simulation)
 
 

@@ -14,7 +14,7 @@ from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import image_name
 from cinderbank.runs.state import Phase, Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, TICKS_AT_MOST, BackupSimulation, RestoreSimulation, Simulation, run
+from tests.crash.simulation import OLD, RECONCILIATIONS_AT_MOST, BackupSimulation, RestoreSimulation, Simulation, run
 from tests.fakes.cloud import LUKS, LUKS_HEADER_BYTES, Image
 from tests.sweeps import sampled
 
@@ -50,7 +50,7 @@ BACKUP_POINTS, RESTORE_POINTS = points(backup), points(restore)
 
 
 def outcome(simulation: Simulation) -> tuple[Phase, str]:
-    found = simulation.stored.record.memory.outcome
+    found = simulation.stored.record.state.outcome
     assert found is not None and found.final
     return found.phase, found.reason
 
@@ -63,7 +63,7 @@ def settled(simulation: Simulation) -> None:
 def assert_backed_up(simulation: BackupSimulation) -> None:
     assert outcome(simulation)[0] is Phase.COMPLETED
     settled(simulation)
-    (session,) = [s for s in simulation.bank.sessions.values() if s.sealed]
+    (session,) = [s for s in simulation.bank.sessions.values() if s.committed]
     assert (session.content, session.size_bytes, session.transport) == ("data", SIZE, "Raw")
     assert session.key is not None and session.key.payload == KEY
     assert session.source is not None and session.source.encryption is not None
@@ -140,7 +140,7 @@ def plant(simulation: BackupSimulation) -> str:
     cloud = simulation.cloud
     key_id = cloud.add_secret(b"of another volume")
     now = cloud.clock.now()
-    backup_id = simulation.stored.record.memory.backup_id
+    backup_id = simulation.stored.record.state.backup_id
     assert backup_id is not None
     image = Image(ImageId(cloud.new_id("image")), image_name(backup_id), "active", "data", SIZE, now, now)
     image.encryption_key_id, image.owns_key = key_id, True
@@ -197,7 +197,7 @@ def test_a_key_that_can_not_be_read_is_told_before_anything_is_made() -> None:
     refusal = Forbidden("no rights", reason="EncryptionKeyForbidden")
     simulation.faults.fail_next("read_secret", refusal, times=3)
     run(simulation, until=lambda s: len(s.results) > 2)
-    error = simulation.stored.record.memory.last_error
+    error = simulation.stored.record.state.last_error
     assert error is not None and error.reason == "EncryptionKeyForbidden"
     assert_nothing_was_made(simulation)
     run(simulation)
@@ -243,9 +243,9 @@ def test_a_provider_that_makes_no_container_is_refused() -> None:
 def test_a_restore_where_there_is_no_key_manager_says_so_and_can_be_canceled() -> None:
     simulation = restore()
     missing = InvalidSpec("no key manager", reason="KeyManagerNotFound")
-    simulation.faults.fail_next("marked_secrets", missing, times=TICKS_AT_MOST)
+    simulation.faults.fail_next("marked_secrets", missing, times=RECONCILIATIONS_AT_MOST)
     run(simulation, until=lambda s: len(s.results) > 4)
-    error = simulation.stored.record.memory.last_error
+    error = simulation.stored.record.state.last_error
     assert error is not None and error.reason == "KeyManagerNotFound"
     assert_nothing_was_made(simulation)
     simulation.request(cancel=True)
@@ -256,7 +256,7 @@ def test_a_restore_where_there_is_no_key_manager_says_so_and_can_be_canceled() -
 def test_a_restore_that_failed_before_it_had_a_secret_asks_no_key_manager_to_end() -> None:
     simulation = restore()
     run(simulation, until=lambda s: "PinReader" in s.steps)
-    simulation.faults.fail_next("marked_secrets", Unavailable("away"), times=TICKS_AT_MOST)
+    simulation.faults.fail_next("marked_secrets", Unavailable("away"), times=RECONCILIATIONS_AT_MOST)
     simulation.request(cancel=True)
     run(simulation)
     assert_nothing_restored(simulation)
@@ -349,7 +349,7 @@ def test_a_type_that_does_not_fit_ends_it(wanted: PlacementRequest, kind: Any, r
     simulation.cloud.encrypted_types["other"] = kind
     run(simulation)
     assert outcome(simulation) == (Phase.FAILED, reason)
-    error = simulation.stored.record.memory.last_error
+    error = simulation.stored.record.state.last_error
     assert error is not None and "spec.target.volumeType" in error.message
     assert_nothing_restored(simulation)
 
@@ -397,7 +397,7 @@ def test_a_drill_into_an_encrypted_type_proves_nothing_and_leaves_no_key(default
     simulation.cloud.volume_types = ["luks", "other"] if default else ["ssd", "luks"]
     run(simulation)
     assert outcome(simulation) == (Phase.FAILED, "EncryptedVolume")
-    error = simulation.stored.record.memory.last_error
+    error = simulation.stored.record.state.last_error
     assert error is not None and '"luks"' in error.message
     assert "spec.target.volumeType" in error.message and "spec.drill.volumeType" in error.message
     assert "upload_to_image" not in simulation.faults.tried
@@ -411,10 +411,10 @@ def test_a_status_without_its_encryption_makes_no_volume_and_leaves_no_key(stage
     simulation = restore()
     run(simulation, until=lambda s: stage in s.steps)
     record = simulation.stored.record
-    source = record.memory.source
+    source = record.state.source
     assert source is not None
-    pruned = replace(record.memory, source=replace(source, encryption=None))
-    simulation.stored.change(replace(record, memory=pruned))
+    pruned = replace(record.state, source=replace(source, encryption=None))
+    simulation.stored.change(replace(record, state=pruned))
     run(simulation)
     assert outcome(simulation) == (Phase.FAILED, "StatusLost")
     assert_nothing_restored(simulation)

@@ -15,10 +15,10 @@ from tests.fakes.faults import Crash
 
 
 def assert_failed(simulation: BackupSimulation, reason: str) -> RunOutcome:
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None
     assert (outcome.phase, outcome.reason, outcome.final) == (Phase.FAILED, reason, True)
-    assert all(not session.sealed for session in simulation.bank.sessions.values())
+    assert all(not session.committed for session in simulation.bank.sessions.values())
     assert simulation.bank.sessions == {}
     assert not simulation.stored.record.identity.has_finalizer
     assert_no_leftovers(simulation)
@@ -49,7 +49,7 @@ def test_a_snapshot_that_was_never_available_is_taken_again() -> None:
     simulation.cloud.turn_out("snapshot", "error", times=3)
     run(simulation)
     assert simulation.cloud.snapshots_made == 4
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.phase is Phase.COMPLETED
 
 
@@ -105,14 +105,14 @@ def test_a_volume_that_is_busy_for_a_while() -> None:
     volume.status, volume.size_gib = "in-use", 2
     run(simulation)
     assert_backed_up(simulation)
-    assert simulation.stored.record.memory.size_bytes == 2 * GIB
+    assert simulation.stored.record.state.size_bytes == 2 * GIB
 
 
 def test_a_name_that_is_not_unique() -> None:
     simulation = BackupSimulation(volume_id=None, volume_name="db")
     simulation.cloud.add_volume("other")
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "VolumeNameAmbiguous"
     assert "source, other" in outcome.message
     assert conditions_of(simulation)["Accepted"] == ("False", "VolumeNameAmbiguous")
@@ -129,13 +129,13 @@ def test_no_such_volume() -> None:
     simulation = BackupSimulation()
     simulation.cloud.volumes.clear()
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "VolumeNotFound"
 
 
 def test_a_snapshot_that_is_lost_is_never_taken_again() -> None:
     simulation = BackupSimulation()
-    run(simulation, until=lambda s: s.stored.record.memory.snapshot_taken_at is not None)
+    run(simulation, until=lambda s: s.stored.record.state.snapshot_taken_at is not None)
     simulation.cloud.snapshots.clear()
     simulation.cloud.volumes.pop("volume-2", None)
     run(simulation)
@@ -156,7 +156,7 @@ def test_over_quota_waits_and_tells_the_way_out() -> None:
     error = OverQuota("Cinder said: VolumeLimitExceeded", status_code=413, request_id="req-1")
     simulation.faults.fail_next("create_volume_from_snapshot", error, times=5)
     run(simulation, until=lambda s: bool(s.results) and s.results[-1].error is not None)
-    last = simulation.stored.record.memory.last_error
+    last = simulation.stored.record.state.last_error
     assert last is not None and last.reason == "QuotaExceeded" and last.request_id == "req-1"
     assert "Cinder said" in last.message and "2 times 1 GiB" in last.message
     assert conditions_of(simulation)["Reconciling"] == ("True", "QuotaExceeded")
@@ -165,7 +165,7 @@ def test_over_quota_waits_and_tells_the_way_out() -> None:
     assert_backed_up(simulation)
 
 
-def test_missing_rights_wait_for_somebody_to_grant_them() -> None:
+def test_missing_permissions_wait_for_somebody_to_grant_them() -> None:
     simulation = BackupSimulation()
     refused = Forbidden("403: volume:create is not allowed")
     simulation.faults.fail_next("create_volume_from_snapshot", refused)
@@ -189,7 +189,7 @@ def test_nothing_is_held_for_a_right_that_nobody_grants(
     refused = simulation()
     refused.faults.fail_next(verb, Forbidden("403: Property x_billing_code is protected"), times=10_000)
     run(refused)
-    outcome = refused.stored.record.memory.outcome
+    outcome = refused.stored.record.state.outcome
     assert outcome is not None
     assert (outcome.phase, outcome.reason, outcome.final) == (Phase.FAILED, "Forbidden", True)
     assert "x_billing_code" in outcome.message
@@ -208,7 +208,7 @@ def test_an_outage_of_the_bank_never_uses_up_a_try() -> None:
     assert max(waits) > 250, "the back-off grows"
 
 
-def test_rights_in_the_bank_that_are_granted_while_it_waits() -> None:
+def test_permissions_in_the_bank_that_are_granted_while_it_waits() -> None:
     simulation = BackupSimulation(retry_limit=0)
     simulation.transfers.fail_next("BankAccessDenied", retryable=False, times=2)
     run(simulation, until=lambda s: s.steps[-1:] == ["ForgetTransfer"])
@@ -225,7 +225,7 @@ def test_no_free_slot_is_no_fault_and_is_asked_for_at_once_when_woken() -> None:
     assert conditions_of(simulation)["Reconciling"] == ("True", "NoTransferSlot")
     assert ("NoTransferSlot", full.message, False) in simulation.stored.events
     assert phase_of(simulation) is Phase.QUEUED
-    woken = [simulation.tick() for _ in range(3)]
+    woken = [simulation.reconcile() for _ in range(3)]
     assert [each.step for each in woken] == ["StartTransfer"] * 3
     assert woken[-1].error is None
     assert phase_of(simulation) is Phase.TRANSFERRING
@@ -315,8 +315,8 @@ def test_cinder_volume_died_during_the_upload() -> None:
     """Only an administrator can free the volume: told by id, tried for ever, then all is clean."""
     simulation = BackupSimulation(timeouts=RunTimeouts(image=timedelta(minutes=30)))
     simulation.cloud.turn_out("image", "stuck")
-    run(simulation, until=lambda s: s.stored.record.memory.outcome is not None)
-    outcome = simulation.stored.record.memory.outcome
+    run(simulation, until=lambda s: s.stored.record.state.outcome is not None)
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "ImageTimeout"
     run(simulation, until=lambda s: s.steps[-20:] == ["Wait"] * 20)
     assert simulation.stored.report is not None
@@ -357,7 +357,7 @@ def test_a_snapshot_is_not_deleted_while_its_volume_is_busy(status, has_failed):
     volume = cloud.volumes[snapshot.volume_id]
     volume.status, volume.next = status, [(cloud.after(60), "available")]
     run(simulation)
-    assert simulation.stored.record.memory.outcome.phase is Phase.COMPLETED
+    assert simulation.stored.record.state.outcome.phase is Phase.COMPLETED
     assert cloud.snapshots_made == 1 + has_failed and not cloud.snapshots
 
 
@@ -374,8 +374,8 @@ def test_a_failed_snapshot_that_cannot_be_deleted_fails_the_backup_with_the_reme
     run(simulation, until=lambda s: s.steps[-1:] == ["CreateSnapshot"])
     (snapshot,) = simulation.cloud.snapshots.values()
     snapshot.next = [(simulation.cloud.after(1), "error_deleting")]
-    run(simulation, until=lambda s: s.stored.record.memory.outcome is not None)
-    outcome = simulation.stored.record.memory.outcome
+    run(simulation, until=lambda s: s.stored.record.state.outcome is not None)
+    outcome = simulation.stored.record.state.outcome
     assert outcome.reason == "SnapshotFailed" and f"--state error {snapshot.id}" in outcome.message
     snapshot.status = "error"
     run(simulation)
@@ -432,7 +432,7 @@ def test_deleting_while_the_cloud_is_away() -> None:
     simulation.stored.delete()
     gone = Unavailable("Cinder at site-a does not answer")
     simulation.faults.fail_next("volumes_tagged", gone, times=3)
-    simulation.tick()
+    simulation.reconcile()
     assert conditions_of(simulation)["Stalled"] == ("True", "Unavailable")
     assert simulation.stored.record.identity.has_finalizer
     run(simulation)
@@ -451,7 +451,7 @@ def test_blocked_at_the_edge_is_told_and_forgotten() -> None:
     assert simulation.stored.version == version, "the same trouble again writes nothing"
     simulation.clock.advance(400)
     simulation.blocked(SourceGone("BackupBank main does not exist", reason="BankNotFound"))
-    assert simulation.stored.record.memory.outcome is None, "it never fails the object"
+    assert simulation.stored.record.state.outcome is None, "it never fails the object"
     simulation.clock.advance(400)
     run(simulation)
     assert_backed_up(simulation)
@@ -459,7 +459,7 @@ def test_blocked_at_the_edge_is_told_and_forgotten() -> None:
 
 def test_blocked_at_the_edge_lets_go_of_what_never_began() -> None:
     simulation = BackupSimulation()
-    simulation.tick()  # AddFinalizer
+    simulation.reconcile()  # AddFinalizer
     simulation.stored.delete()
     missing = InvalidSpec("Secret shop/openstack does not exist", reason="SecretNotFound")
     for _ in range(4):
@@ -545,7 +545,7 @@ def test_nothing_is_held_for_a_quota_that_nobody_raises() -> None:
 def test_an_outage_does_not_count_as_refusals() -> None:
     simulation = BackupSimulation()
     simulation.faults.fail_next("snapshots_tagged", Unavailable("503"), times=14)
-    run(simulation, until=lambda s: s.stored.record.memory.failures == 14)
+    run(simulation, until=lambda s: s.stored.record.state.failures == 14)
     simulation.faults.fail_next("create_volume_from_snapshot", OverQuota("gigabytes"), times=3)
     run(simulation)
     assert_backed_up(simulation)
@@ -555,7 +555,7 @@ def test_a_volume_that_was_deleted_meanwhile_is_not_called_a_wrong_value() -> No
     simulation = BackupSimulation()
     run(simulation, until=lambda s: s.steps[-1:] == ["PinSource"])
     simulation.cloud.volumes.clear()
-    outcome = run(simulation).stored.record.memory.outcome
+    outcome = run(simulation).stored.record.state.outcome
     assert outcome is not None and "existed when this backup began" in outcome.message
 
 

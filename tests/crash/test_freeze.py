@@ -26,7 +26,7 @@ def longest_freeze(shop, pod):
 def work_for(shop, seconds):
     for _ in range(seconds):
         while key := shop.queue.take_due():
-            shop._tick(key)
+            shop._reconcile(key)
         for key in shop.keys:
             shop.context.sets.see(key, shop.raw(key))
         shop.clock.advance(1)
@@ -115,7 +115,7 @@ def test_nothing_is_frozen_until_a_pending_replica_has_started():
     assert {pod for pod, _ in shop.pods.freezes} == {"db-0", "db-1"}
 
 
-def test_two_sets_with_the_same_pods_take_turns():
+def test_two_sets_with_the_same_pods_alternate():
     shop = OperatorWithHooks(1, hook("db"), hook("fs"))
     shop.add("second", 1, hook("db"), hook("fs"))
     shop.cloud.snapshot_seconds = 60

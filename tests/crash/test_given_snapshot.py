@@ -31,7 +31,7 @@ POINTS = [(n, when) for n in range(effects_of_a_clean_run()) for when in ("befor
 
 
 def outcome_of(simulation: BackupSimulation) -> tuple[Phase, str]:
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.final
     return outcome.phase, outcome.reason
 
@@ -46,12 +46,12 @@ def assert_untouched(simulation: BackupSimulation) -> None:
 
 
 def assert_backed_up(simulation: BackupSimulation) -> None:
-    memory = simulation.stored.record.memory
+    state = simulation.stored.record.state
     assert outcome_of(simulation)[0] is Phase.COMPLETED
-    assert memory.snapshot_taken_at == simulation.cloud.snapshots[GIVEN].created_at
-    assert memory.source is not None and memory.source.id == "source"
-    [sealed] = [s for s in simulation.bank.sessions.values() if s.sealed]
-    assert (sealed.content, sealed.snapshot_at) == ("old data", memory.snapshot_taken_at)
+    assert state.snapshot_taken_at == simulation.cloud.snapshots[GIVEN].created_at
+    assert state.source is not None and state.source.id == "source"
+    [committed] = [s for s in simulation.bank.sessions.values() if s.committed]
+    assert (committed.content, committed.snapshot_at) == ("old data", state.snapshot_taken_at)
     assert_untouched(simulation)
 
 

@@ -7,7 +7,7 @@ from cinderbank.runs.state import Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, crash_points, run
 from tests.crash.test_backup import assert_no_leftovers
-from tests.crash.test_transport import VMDK, assert_refused, assert_sealed, memory_of, reasons, with_earlier
+from tests.crash.test_transport import VMDK, assert_committed, assert_refused, reasons, state_of, with_earlier
 from tests.sweeps import sample_and_all
 from tests.tables import for_each_row
 
@@ -47,7 +47,7 @@ each_refusal = pytest.mark.parametrize("prepare", REFUSALS.values(), ids=REFUSAL
 @each_refusal
 def test_a_refused_raw_image_is_followed_by_a_proven_vdi_image(prepare):
     backup = run(prepare())
-    assert_sealed(backup, "Vdi", "RawRefused")
+    assert_committed(backup, "Vdi", "RawRefused")
     assert reasons(backup).count("RawRefused") == 1
     assert "extend_volume" in backup.faults.effects
 
@@ -60,14 +60,14 @@ def test_the_change_to_vdi_with_one_crash(prepare, stride):
         backup.request(retry_limit=1)
         backup.faults.crashes = {point}
         run(backup)
-        assert_sealed(backup, "Vdi", "RawRefused")
+        assert_committed(backup, "Vdi", "RawRefused")
 
 
 def assert_failed_as_raw(backup, transport_reason):
-    memory = memory_of(backup)
-    assert (memory.outcome.phase, memory.outcome.reason) == (Phase.FAILED, "UploadToImageFailed")
-    assert (memory.transport, memory.transport_reason) == (Transport.RAW, transport_reason)
-    assert "gpt_safety_checks_nonfatal" in memory.outcome.message
+    state = state_of(backup)
+    assert (state.outcome.phase, state.outcome.reason) == (Phase.FAILED, "UploadToImageFailed")
+    assert (state.transport, state.transport_reason) == (Transport.RAW, transport_reason)
+    assert "gpt_safety_checks_nonfatal" in state.outcome.message
     assert_no_leftovers(backup)
 
 
@@ -111,7 +111,7 @@ def test_a_cloud_without_conversion_returns_to_raw_after_a_passing_failure():
     backup = old_gpt(raw_becomes="active")
     backup.cloud.converts = False
     backup.cloud.failing_uploads = 1
-    assert_sealed(run(backup), "Raw", "ConversionFailed")
+    assert_committed(run(backup), "Raw", "ConversionFailed")
 
 
 def with_cinder_store(import_seconds):
@@ -122,7 +122,7 @@ def with_cinder_store(import_seconds):
 
 def test_a_backup_waits_for_the_import_of_a_clone():
     backup = run(with_cinder_store(1800))
-    assert_sealed(backup, "Raw", "Requested")
+    assert_committed(backup, "Raw", "Requested")
     assert backup.faults.effects.count("upload_to_image") == 1
 
 
@@ -136,8 +136,8 @@ def test_a_canceled_backup_deletes_its_image_after_the_import():
 
 
 def test_an_import_that_never_ends_fails_once():
-    backup = run(with_cinder_store(30 * 24 * 3600), ticks=5000)
-    assert memory_of(backup).outcome.reason == "ImageTimeout"
+    backup = run(with_cinder_store(30 * 24 * 3600), reconciliations=5000)
+    assert state_of(backup).outcome.reason == "ImageTimeout"
     assert backup.faults.effects.count("upload_to_image") == 1
     assert_no_leftovers(backup)
 
@@ -163,4 +163,4 @@ def test_a_dry_run_warns_of_the_size_cap(transport, size_bytes, data_bytes, warn
     session = restore.bank.sessions[BACKUP_ID]
     session.size_bytes, session.data_bytes = size_bytes, data_bytes
     run(restore)
-    assert ("ImageTooLarge" in [each.reason for each in memory_of(restore).plan.warnings]) == warns
+    assert ("ImageTooLarge" in [each.reason for each in state_of(restore).plan.warnings]) == warns

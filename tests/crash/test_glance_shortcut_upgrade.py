@@ -45,16 +45,16 @@ def assert_nothing_left(site):
 
 def completed(site):
     """Runs to the end, checks the data and the clean-up, and returns the memory."""
-    memory = run(site).stored.record.memory
-    assert (memory.outcome.phase, memory.outcome.final) == (Phase.COMPLETED, True), memory.outcome
+    state = run(site).stored.record.state
+    assert (state.outcome.phase, state.outcome.final) == (Phase.COMPLETED, True), state.outcome
     assert_nothing_left(site)
     [volume] = site.cloud.volumes.values()
     if RESTORE_TAG in volume.metadata:
-        assert (volume.id, volume.name, volume.content) == (memory.created_volume_id, "db", "data")
+        assert (volume.id, volume.name, volume.content) == (state.created_volume_id, "db", "data")
     else:
-        session = site.bank.sessions[memory.backup_id]
-        assert (session.sealed, session.content) == (True, volume.content)
-    return memory
+        session = site.bank.sessions[state.backup_id]
+        assert (session.committed, session.content) == (True, volume.content)
+    return state
 
 
 def expected_failure(state):
@@ -83,12 +83,12 @@ def test_it_ends_from_each_state_without_a_leak_or_wrong_data(kind, scenario, st
 
 
 def assert_fails(site, reason):
-    memory = run(site).stored.record.memory
-    assert (memory.outcome.phase, memory.outcome.reason, memory.outcome.final) == (Phase.FAILED, reason, True)
+    state = run(site).stored.record.state
+    assert (state.outcome.phase, state.outcome.reason, state.outcome.final) == (Phase.FAILED, reason, True)
     assert_nothing_left(site)
     assert not [each for each in site.cloud.volumes.values() if RESTORE_TAG in each.metadata]
     if site.cloud.volumes:  # the source of a backup
-        assert memory.backup_id not in [name for name, each in site.bank.sessions.items() if each.sealed]
+        assert state.backup_id not in [name for name, each in site.bank.sessions.items() if each.committed]
 
 
 @pytest.mark.parametrize(("kind", "scenario"), STATES)

@@ -14,7 +14,7 @@ from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, crash_points, run
 from tests.crash.test_backup import assert_no_leftovers
-from tests.crash.test_transport import EARLIER, assert_sealed, memory_of, with_earlier
+from tests.crash.test_transport import EARLIER, assert_committed, state_of, with_earlier
 from tests.sweeps import sample_and_all, sampled
 
 INNER_MIB = [512, *range(1024, (MAX_EXTENSION_GIB + 2) * 1024 + 1, 1024)]
@@ -35,9 +35,9 @@ def uploads(simulation):
 
 
 def assert_stored(simulation, transport, reason):
-    assert_sealed(simulation, transport, reason)
+    assert_committed(simulation, transport, reason)
     assert {each.size_bytes for each in simulation.bank.sessions.values()} == {GIB}
-    assert memory_of(simulation).size_bytes == GIB
+    assert state_of(simulation).size_bytes == GIB
 
 
 @pytest.mark.parametrize("backend", ["rbd", "nfs"])
@@ -68,7 +68,7 @@ def test_nor_if_only_the_job_sees_the_size(inner_mib):
 @pytest.mark.parametrize("inner_mib", [each for each in INNER_MIB if each != 1024])
 def test_on_nfs_the_extension_does_not_hide_an_inner_disk(inner_mib, is_first):
     simulation = run(backup_of(f"qcow2 of {inner_mib} MiB: other", is_first=is_first, backend="nfs"))
-    outcome = memory_of(simulation).outcome
+    outcome = state_of(simulation).outcome
     assert (outcome.phase, outcome.reason) == (Phase.FAILED, "ImageSizeMismatch")
     assert simulation.bank.sessions.keys() <= {EARLIER}
     assert_no_leftovers(simulation)
@@ -151,5 +151,5 @@ def test_the_extension_takes_no_quota_that_another_run_has_reserved(gigabytes, c
 def test_other_runs_count_on_the_release_of_the_extension():
     simulation = run(backup_of(), until=lambda it: "StartTransfer" in it.steps)
     record = simulation.stored.record
-    need = backup_quota_state(record.request, record.memory, simulation.clock.now()).need
+    need = backup_quota_state(record.request, record.state, simulation.clock.now()).need
     assert find_shortage(FreeQuota(None, 0), [QuotaNeed(3, snapshot=Allocation.NONE)], [need]).passes

@@ -42,22 +42,22 @@ def lost(verb: str, late_seconds: float, **request: Any) -> Simulation:
 
 
 def assert_only_what_is_wanted(simulation: Simulation) -> None:
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.final
-    wanted = {"source"} | {str(getattr(memory, "created_volume_id", None))}
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.final
+    wanted = {"source"} | {str(getattr(state, "created_volume_id", None))}
     simulation.cloud.settle()
     assert set(simulation.cloud.volumes) <= wanted
     assert not simulation.cloud.snapshots and not simulation.cloud.images
     assert simulation.stored.report is not None
     assert {c.type: c.status for c in simulation.stored.report.conditions}["CleanedUp"] == "True"
-    assert memory.intents == ()
+    assert state.intents == ()
 
 
 @pytest.mark.parametrize("late_seconds", [75.0, 300.0, 3000.0])
 @pytest.mark.parametrize("verb", CREATES)
 def test_it_is_found_and_removed(verb: str, late_seconds: float) -> None:
     simulation = run(lost(verb, late_seconds))
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.phase == "Completed"
     assert_only_what_is_wanted(simulation)
 
@@ -89,7 +89,7 @@ def test_the_end_is_told_at_once_and_what_is_looked_for_with_it() -> None:
 def test_a_copy_that_somebody_made_of_the_new_volume_is_his() -> None:
     simulation = lost("create_volume", 3000.0)
     run(simulation, until=lambda it: it.results[-1:] != [] and it.results[-1].report.phase == "Completed")
-    created = simulation.cloud.volumes[str(getattr(simulation.stored.record.memory, "created_volume_id", ""))]
+    created = simulation.cloud.volumes[str(getattr(simulation.stored.record.state, "created_volume_id", ""))]
     simulation.cloud.add_volume("copy", metadata=dict(created.metadata), image_metadata=dict(created.image_metadata))
     run(simulation)
     assert "copy" in simulation.cloud.volumes

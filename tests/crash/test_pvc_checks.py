@@ -12,17 +12,17 @@ from cinderbank.runs.pvc.interface import ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.storage_class import DriverOptions, StorageClassFacts
 from tests.crash.simulation import OLD, RestoreSimulation, run
 
-CLAIM = PvcRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")
+PVC = PvcRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")
 
 
-def site_with(claim=CLAIM, nodes=(), **request):
-    site = RestoreSimulation(replace(OLD, availability_zone="az2"), claim=claim, **request)
-    site.cloud.availability_zones, site.claims.zones = ["az1", "az2", "az3"], set(nodes)
+def site_with(pvc=PVC, nodes=(), **request):
+    site = RestoreSimulation(replace(OLD, availability_zone="az2"), pvc=pvc, **request)
+    site.cloud.availability_zones, site.pvcs.zones = ["az1", "az2", "az3"], set(nodes)
     return site
 
 
 def warnings(site):
-    return {each.reason: each.message for each in site.stored.record.memory.placement.warnings}
+    return {each.reason: each.message for each in site.stored.record.state.placement.warnings}
 
 
 @pytest.mark.parametrize(
@@ -42,10 +42,10 @@ def test_the_volume_is_created_where_a_node_is(nodes, asked, zone, warned):
 
 
 def test_the_volume_of_a_waiting_pod_is_created_in_the_zone_of_its_node():
-    site = site_with(replace(CLAIM, mode=PvcMode.RESERVE), nodes={"az2", "az3"})
-    site.claims.nodes = {"node-7": "az3"}
-    site.claims.add_claim("data", storage_class="fast", selected_node="node-7", wants_other_data=True)
-    assert run(site).claims.made[0].zone == "az3" and site.claims.claims["data"].phase == "Bound"
+    site = site_with(replace(PVC, mode=PvcMode.RESERVE), nodes={"az2", "az3"})
+    site.pvcs.nodes = {"node-7": "az3"}
+    site.pvcs.add_pvc("data", storage_class="fast", selected_node="node-7", wants_other_data=True)
+    assert run(site).pvcs.made[0].zone == "az3" and site.pvcs.pvcs["data"].phase == "Bound"
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_the_volume_of_a_waiting_pod_is_created_in_the_zone_of_its_node():
     ],
 )
 def test_the_plan_says_if_the_type_cannot_be_shared(modes, volume_mode, multiattach, said):
-    site = site_with(replace(CLAIM, access_modes=(modes,), volume_mode=volume_mode), dry_run=True)
+    site = site_with(replace(PVC, access_modes=(modes,), volume_mode=volume_mode), dry_run=True)
     site.cloud.multiattach = {"ssd": multiattach}
     found = warnings(run(site)).get("AccessModeUnsupported")
     assert found is None if said is None else said in found
@@ -67,15 +67,15 @@ def test_the_plan_says_if_the_type_cannot_be_shared(modes, volume_mode, multiatt
 
 
 def test_the_class_gives_secrets_mount_options_policy_and_a_missing_type():
-    site = site_with(replace(CLAIM, reclaim_policy=ReclaimPolicy.INHERIT))
+    site = site_with(replace(PVC, reclaim_policy=ReclaimPolicy.INHERIT))
     secrets = {
         "controller-publish": ("kube-system", "cloud"),
         "node-stage": ("${pvc.namespace}", "key-${pvc.name}"),
         "node-publish": ("${pvc.name}", "theirs"),
     }
-    site.claims.classes = {"fast": StorageClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
+    site.pvcs.classes = {"fast": StorageClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
     site.cloud.volume_types = ["nvme"]
-    made, namespace = run(site).claims.made[0], site.stored.record.identity.namespace
+    made, namespace = run(site).pvcs.made[0], site.stored.record.identity.namespace
     given = {"controller-publish": ("kube-system", "cloud"), "node-stage": (namespace, "key-data")}
     assert (made.options, made.reclaim_policy) == (DriverOptions(given, ("discard",)), ReclaimPolicy.DELETE)
     assert [each.volume_type for each in site.cloud.volumes.values()] == ["nvme"]
@@ -84,11 +84,11 @@ def test_the_class_gives_secrets_mount_options_policy_and_a_missing_type():
 
 @pytest.mark.parametrize("is_hidden", [True, False])
 def test_a_class_that_cannot_be_read_is_a_warning(is_hidden):
-    site = site_with(replace(CLAIM, reclaim_policy=ReclaimPolicy.INHERIT))
-    site.claims.classes = {}
+    site = site_with(replace(PVC, reclaim_policy=ReclaimPolicy.INHERIT))
+    site.pvcs.classes = {}
     site.faults.fail_next("find_class", Forbidden("no"), times=99 * is_hidden)
     assert ("lacks permission to read" in warnings(run(site))["StorageClassNotUsed"]) is is_hidden
-    assert site.claims.made[0].reclaim_policy is ReclaimPolicy.RETAIN
+    assert site.pvcs.made[0].reclaim_policy is ReclaimPolicy.RETAIN
 
 
 @pytest.mark.parametrize(
@@ -101,4 +101,4 @@ def test_a_class_that_cannot_be_read_is_a_warning(is_hidden):
     ],
 )
 def test_a_file_system_is_grown_also_if_the_volume_was_enlarged_before_its_backup(size_gib, changes, grows):
-    assert run(site_with(replace(CLAIM, **changes), size_gib=size_gib)).claims.made[0].grows is grows
+    assert run(site_with(replace(PVC, **changes), size_gib=size_gib)).pvcs.made[0].grows is grows

@@ -21,11 +21,11 @@ from tests.sweeps import sample_and_all, sampled
 
 VOLUME_ID = "0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01"
 PERSISTENT_VOLUME = persistent_volume_name("uid-1")
-CLAIM = PvcRequest("data")
+PVC = PvcRequest("data")
 
 
-def simulated(claim: PvcRequest = CLAIM, **request: Any) -> RestoreSimulation:
-    return RestoreSimulation(claim=claim, **request)
+def simulated(pvc: PvcRequest = PVC, **request: Any) -> RestoreSimulation:
+    return RestoreSimulation(pvc=pvc, **request)
 
 
 def effects_of_a_clean_run() -> int:
@@ -39,30 +39,30 @@ POINTS = [(n, when) for n in range(EFFECTS) for when in ("before", "after")]
 
 
 def assert_claimed(simulation: RestoreSimulation, *, ours: bool = True) -> None:
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert memory.outcome.final
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert state.outcome.final
     (volume,) = simulation.cloud.volumes.values()
     assert (volume.content, volume.name) == ("data", PERSISTENT_VOLUME)
-    claim = simulation.claims.claims["data"]
-    persistent = simulation.claims.volumes[PERSISTENT_VOLUME]
-    assert (claim.phase, claim.volume_name) == ("Bound", PERSISTENT_VOLUME)
-    assert (persistent.volume_handle, persistent.claim_uid) == (volume.id, claim.uid)
-    assert claim.restore_uid == ("uid-1" if ours else "")
-    assert list(simulation.claims.volumes) == [PERSISTENT_VOLUME]
+    pvc = simulation.pvcs.pvcs["data"]
+    persistent = simulation.pvcs.volumes[PERSISTENT_VOLUME]
+    assert (pvc.phase, pvc.volume_name) == ("Bound", PERSISTENT_VOLUME)
+    assert (persistent.volume_handle, persistent.pvc_uid) == (volume.id, pvc.uid)
+    assert pvc.restore_uid == ("uid-1" if ours else "")
+    assert list(simulation.pvcs.volumes) == [PERSISTENT_VOLUME]
     assert simulation.cloud.images == {}
     assert simulation.bank.pins == set()
 
 
 def assert_gone(simulation: RestoreSimulation) -> None:
     assert_nothing_left(simulation)
-    assert simulation.claims.claims == {}
-    assert simulation.claims.volumes == {}
-    assert simulation.claims.strange_deletes == []
+    assert simulation.pvcs.pvcs == {}
+    assert simulation.pvcs.volumes == {}
+    assert simulation.pvcs.strange_deletes == []
 
 
 def outcome_of(simulation: Simulation) -> tuple[Phase, str]:
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.final
     return outcome.phase, outcome.reason
 
@@ -70,14 +70,14 @@ def outcome_of(simulation: Simulation) -> tuple[Phase, str]:
 # Into a claim.
 
 
-def test_a_claim_is_made_and_bound() -> None:
+def test_a_pvc_is_made_and_bound() -> None:
     simulation = simulated(PvcRequest("data", "fast", ("ReadWriteMany",), reclaim_policy=ReclaimPolicy.DELETE))
     run(simulation)
     assert_claimed(simulation)
-    persistent, claim = simulation.claims.made
-    assert isinstance(persistent, NewPersistentVolume) and isinstance(claim, NewPvc)
-    assert persistent.claim == claim.claim == simulation.stored.record.memory.claim
-    assert (claim.claim.storage_class, claim.claim.access_modes) == ("fast", ("ReadWriteMany",))
+    persistent, pvc = simulation.pvcs.made
+    assert isinstance(persistent, NewPersistentVolume) and isinstance(pvc, NewPvc)
+    assert persistent.pvc == pvc.pvc == simulation.stored.record.state.pvc
+    assert (pvc.pvc.storage_class, pvc.pvc.access_modes) == ("fast", ("ReadWriteMany",))
     assert (persistent.reclaim_policy, persistent.zone) == (ReclaimPolicy.DELETE, "")
     (volume,) = simulation.cloud.volumes.values()
     assert volume.metadata == {
@@ -95,11 +95,11 @@ def test_a_claim_is_made_and_bound() -> None:
 
 def test_only_nodes_of_its_zone_where_the_driver_knows_the_zone() -> None:
     simulation = simulated()
-    simulation.claims.zones = {"nova"}
+    simulation.pvcs.zones = {"nova"}
     run(simulation)
     assert_claimed(simulation)
-    assert isinstance(simulation.claims.made[0], NewPersistentVolume)
-    assert simulation.claims.made[0].zone == "nova"
+    assert isinstance(simulation.pvcs.made[0], NewPersistentVolume)
+    assert simulation.pvcs.made[0].zone == "nova"
 
 
 @pytest.mark.parametrize("point", sampled(POINTS, 7), ids=str)
@@ -111,14 +111,14 @@ def test_one_crash(point: tuple[int, str]) -> None:
     assert_claimed(simulation)
 
 
-@pytest.mark.parametrize("verb", ["create_persistent_volume", "create_claim"])
+@pytest.mark.parametrize("verb", ["create_persistent_volume", "create_pvc"])
 @pytest.mark.parametrize("when", ["before", "after"])
 def test_lost_answer(verb: str, when: str) -> None:
     simulation = simulated()
     simulation.faults.fail_next(verb, OutcomeUnknown("no answer"), when=when)
     run(simulation)
     assert_claimed(simulation)
-    assert len(simulation.claims.made) == 2
+    assert len(simulation.pvcs.made) == 2
 
 
 @pytest.mark.parametrize("stage", ["CreateVolume", "CreatePersistentVolume", "CreateClaim"])
@@ -165,7 +165,7 @@ def test_deleting_a_completed_restore(on_delete: OnDelete, policy: ReclaimPolicy
 def test_what_was_made_and_is_gone_is_made_again() -> None:
     simulation = simulated()
     run(simulation, until=lambda s: s.steps[-1:] == ["CreatePersistentVolume"])
-    simulation.claims.volumes.clear()
+    simulation.pvcs.volumes.clear()
     run(simulation)
     assert_claimed(simulation)
 
@@ -173,13 +173,13 @@ def test_what_was_made_and_is_gone_is_made_again() -> None:
 # A claim that is there already.
 
 
-def test_an_unbound_claim_that_fits_is_used_and_kept() -> None:
+def test_an_unbound_pvc_that_fits_is_used_and_kept() -> None:
     simulation = simulated(on_delete=OnDelete.DELETE)
-    simulation.claims.add_claim("data", storage_class="fast", requested_bytes=GIB)
+    simulation.pvcs.add_pvc("data", storage_class="fast", requested_bytes=GIB)
     run(simulation)
     assert_claimed(simulation, ours=False)
-    assert simulation.stored.record.memory.claim is not None
-    assert simulation.stored.record.memory.claim.storage_class == "fast"
+    assert simulation.stored.record.state.pvc is not None
+    assert simulation.stored.record.state.pvc.storage_class == "fast"
 
     simulation.stored.delete()
     run(simulation, until=lambda s: s.steps[-1] == "Wait")
@@ -187,8 +187,8 @@ def test_an_unbound_claim_that_fits_is_used_and_kept() -> None:
     assert conditions_of(simulation)["Stalled"] == ("True", "Held")
     assert_claimed(simulation, ours=False)
 
-    simulation.claims.delete_claim("data", simulation.claims.claims["data"].uid)
-    simulation.claims.strange_deletes.clear()  # by its owner
+    simulation.pvcs.delete_pvc("data", simulation.pvcs.pvcs["data"].uid)
+    simulation.pvcs.strange_deletes.clear()  # by its owner
     run(simulation)
     assert_gone(simulation)
 
@@ -196,31 +196,31 @@ def test_an_unbound_claim_that_fits_is_used_and_kept() -> None:
 # A persistent volume that somebody has given to another claim.
 
 REHOMED: list[tuple[dict[str, Any], dict[str, Any] | None]] = [
-    ({"claim_name": "other", "claim_uid": "another-uid"}, None),
-    ({"claim_namespace": "bank", "claim_uid": "another-uid"}, None),
-    ({"claim_name": "other", "claim_uid": "", "phase": "Available"}, None),
-    ({"claim_name": "other", "claim_uid": "another-uid", "restore_uid": ""}, None),
-    ({"claim_uid": "", "phase": "Available"}, {}),
-    ({"claim_uid": "", "phase": "Available"}, {"volume_name": PERSISTENT_VOLUME}),
-    ({"claim_uid": "another-uid"}, {"uid": "another-uid", "volume_name": PERSISTENT_VOLUME}),
+    ({"pvc_name": "other", "pvc_uid": "another-uid"}, None),
+    ({"pvc_namespace": "bank", "pvc_uid": "another-uid"}, None),
+    ({"pvc_name": "other", "pvc_uid": "", "phase": "Available"}, None),
+    ({"pvc_name": "other", "pvc_uid": "another-uid", "restore_uid": ""}, None),
+    ({"pvc_uid": "", "phase": "Available"}, {}),
+    ({"pvc_uid": "", "phase": "Available"}, {"volume_name": PERSISTENT_VOLUME}),
+    ({"pvc_uid": "another-uid"}, {"uid": "another-uid", "volume_name": PERSISTENT_VOLUME}),
 ]
 
 
 @pytest.mark.parametrize(("change", "there"), REHOMED, ids=str)
-def test_a_persistent_volume_of_another_claim_is_held(change: dict[str, Any], there: dict[str, Any] | None) -> None:
+def test_a_persistent_volume_of_another_pvc_is_held(change: dict[str, Any], there: dict[str, Any] | None) -> None:
     simulation = simulated(on_delete=OnDelete.DELETE)
     run(simulation)
-    del simulation.claims.claims["data"]
+    del simulation.pvcs.pvcs["data"]
     if there is not None:
-        simulation.claims.add_claim("data", **there)
-    moved = replace(simulation.claims.volumes[PERSISTENT_VOLUME], **change)
-    simulation.claims.volumes[PERSISTENT_VOLUME] = moved
-    simulation.claims.bind_seconds = 1e9
+        simulation.pvcs.add_pvc("data", **there)
+    moved = replace(simulation.pvcs.volumes[PERSISTENT_VOLUME], **change)
+    simulation.pvcs.volumes[PERSISTENT_VOLUME] = moved
+    simulation.pvcs.bind_seconds = 1e9
 
     simulation.stored.delete()
     run(simulation, until=lambda s: s.steps[-1] == "Wait")
     assert conditions_of(simulation)["Stalled"] == ("True", "Held")
-    assert simulation.claims.volumes == {PERSISTENT_VOLUME: moved}
+    assert simulation.pvcs.volumes == {PERSISTENT_VOLUME: moved}
     assert len(simulation.cloud.volumes) == 1
     told = simulation.results[-1].report.conditions
     assert not any("bank" in each.message for each in told), "that is another namespace's"
@@ -228,32 +228,32 @@ def test_a_persistent_volume_of_another_claim_is_held(change: dict[str, Any], th
     simulation.request(on_delete=OnDelete.DETACH)
     run(simulation)
     assert simulation.stored.gone
-    assert simulation.claims.volumes == {PERSISTENT_VOLUME: moved}
+    assert simulation.pvcs.volumes == {PERSISTENT_VOLUME: moved}
 
 
-def test_a_released_persistent_volume_goes_though_another_claim_has_the_name() -> None:
+def test_a_released_persistent_volume_goes_though_another_pvc_has_the_name() -> None:
     simulation = simulated(on_delete=OnDelete.DELETE)
     run(simulation)
-    simulation.claims.delete_claim("data", simulation.claims.claims["data"].uid)
-    other = simulation.claims.add_claim("data", phase="Bound", volume_name="pvc-1")
+    simulation.pvcs.delete_pvc("data", simulation.pvcs.pvcs["data"].uid)
+    other = simulation.pvcs.add_pvc("data", phase="Bound", volume_name="pvc-1")
     simulation.stored.delete()
     run(simulation)
     assert simulation.stored.gone
-    assert simulation.claims.claims == {"data": other} and simulation.claims.volumes == {}
+    assert simulation.pvcs.pvcs == {"data": other} and simulation.pvcs.volumes == {}
     assert_nothing_left(simulation)
 
 
-def backed_up_as(mode: VolumeMode, claim: PvcRequest) -> RestoreSimulation:
-    simulation = simulated(claim)
+def backed_up_as(mode: VolumeMode, pvc: PvcRequest) -> RestoreSimulation:
+    simulation = simulated(pvc)
     source = PvcVolume("db", "", "", ("ReadWriteOnce",), mode)
     simulation.bank.sessions[BACKUP_ID].tags = pvc_to_tags(source, "shop")
-    simulation.claims.add_claim("data")
+    simulation.pvcs.add_pvc("data")
     return simulation
 
 
-def test_raw_data_never_gets_into_a_claim_with_a_file_system_unasked() -> None:
+def test_raw_data_never_gets_into_a_pvc_with_a_file_system_unasked() -> None:
     """The driver makes a file system where it finds no signature of one."""
-    simulation = backed_up_as(VolumeMode.BLOCK, CLAIM)
+    simulation = backed_up_as(VolumeMode.BLOCK, PVC)
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, "ClaimIncompatible")
     assert "create_image" not in simulation.faults.effects
@@ -265,7 +265,7 @@ def test_raw_data_never_gets_into_a_claim_with_a_file_system_unasked() -> None:
     [(EXT4_START, "ext4"), (b"XFSB", "xfs"), (bytes(0x10040) + b"_BHRfS_M", "btrfs"), (b"LUKS", None), (b"", None)],
     ids=["ext4", "xfs", "btrfs", "luks", "zeros"],
 )
-def test_a_backup_without_a_claim_is_mounted_only_with_a_file_system(start: bytes, fs_type: str | None) -> None:
+def test_a_backup_without_a_pvc_is_mounted_only_with_a_file_system(start: bytes, fs_type: str | None) -> None:
     simulation = simulated()
     simulation.bank.sessions[BACKUP_ID].start = start
     run(simulation)
@@ -273,10 +273,10 @@ def test_a_backup_without_a_claim_is_mounted_only_with_a_file_system(start: byte
         assert outcome_of(simulation) == (Phase.FAILED, "ClaimIncompatible")
         assert_gone(simulation)
     else:
-        assert simulation.claims.volumes[PERSISTENT_VOLUME].fs_type == fs_type
+        assert simulation.pvcs.volumes[PERSISTENT_VOLUME].fs_type == fs_type
 
 
-def test_raw_data_gets_a_claim_with_the_mode_block() -> None:
+def test_raw_data_gets_a_pvc_with_the_mode_block() -> None:
     simulation = simulated(PvcRequest("data", volume_mode=VolumeMode.BLOCK))
     simulation.bank.sessions[BACKUP_ID].start = b"raw"
     run(simulation)
@@ -304,11 +304,11 @@ def test_a_salvaged_volume_without_its_superblock_is_not_mounted() -> None:
 )
 def test_the_request_and_the_policy_come_back(recorded: PvcVolume, expected: tuple[str, int, str]) -> None:
     simulation = simulated(PvcRequest("data", "fast", reclaim_policy=ReclaimPolicy.INHERIT))
-    simulation.claims.classes = {"fast": StorageClassFacts("fast", deletes=True)}
+    simulation.pvcs.classes = {"fast": StorageClassFacts("fast", deletes=True)}
     simulation.bank.sessions[BACKUP_ID].tags = pvc_to_tags(recorded, "shop")
     run(simulation)
-    volume = simulation.claims.volumes[PERSISTENT_VOLUME]
-    assert (simulation.claims.claims["data"].request, volume.size_gib, volume.reclaim_policy) == expected
+    volume = simulation.pvcs.volumes[PERSISTENT_VOLUME]
+    assert (simulation.pvcs.pvcs["data"].request, volume.size_gib, volume.reclaim_policy) == expected
 
 
 @pytest.mark.parametrize(("mode", "asked"), [(VolumeMode.BLOCK, VolumeMode.FILESYSTEM), (VolumeMode.FILESYSTEM, None)])
@@ -323,20 +323,20 @@ def test_a_file_system_does(mode: VolumeMode, asked: VolumeMode | None) -> None:
 )
 def test_a_dry_run_tells_what_would_fail(there: dict[str, Any], reason: str) -> None:
     simulation = simulated(PvcRequest("data", ""), dry_run=True)
-    simulation.claims.add_claim("data", **there)
+    simulation.pvcs.add_pvc("data", **there)
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, reason)
     assert set(simulation.faults.effects) == {"publish"}
 
 
-def test_a_dry_run_plans_the_claim_and_makes_nothing() -> None:
+def test_a_dry_run_plans_the_pvc_and_makes_nothing() -> None:
     simulation = simulated(PvcRequest("data", "fast"), dry_run=True, on_delete=OnDelete.DELETE)
     run(simulation)
     assert outcome_of(simulation) == (Phase.COMPLETED, "DryRun")
-    plan = simulation.stored.record.memory.claim
+    plan = simulation.stored.record.state.pvc
     assert plan is not None and (plan.name, plan.storage_class) == ("data", "fast")
     assert set(simulation.faults.effects) == {"publish"}
-    assert simulation.claims.made == []
+    assert simulation.pvcs.made == []
 
 
 @pytest.mark.parametrize(
@@ -351,26 +351,26 @@ def test_a_dry_run_plans_the_claim_and_makes_nothing() -> None:
     ],
 )
 @pytest.mark.parametrize("late", [False, True])
-def test_a_claim_that_can_not_have_it(there: dict[str, Any], reason: str, late: bool) -> None:
+def test_a_pvc_that_can_not_have_it(there: dict[str, Any], reason: str, late: bool) -> None:
     """At best nothing was made; one that turns up while the data moves is left alone all the same."""
     simulation = simulated(PvcRequest("data", "", ("ReadWriteOnce",)))
     if late:
         run(simulation, until=lambda s: s.steps[-1:] == ["StartTransfer"])
-    claim = simulation.claims.add_claim("data", **there)
+    pvc = simulation.pvcs.add_pvc("data", **there)
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, reason)
-    assert simulation.claims.claims == {"data": claim}
-    assert simulation.claims.volumes == {} and simulation.claims.strange_deletes == []
+    assert simulation.pvcs.pvcs == {"data": pvc}
+    assert simulation.pvcs.volumes == {} and simulation.pvcs.strange_deletes == []
     assert_nothing_left(simulation)
     assert late or "create_image" not in simulation.faults.effects
 
 
-def test_a_claim_that_goes_away_is_waited_for() -> None:
+def test_a_pvc_that_goes_away_is_waited_for() -> None:
     simulation = simulated()
-    simulation.claims.add_claim("data", deleting=True, volume_name="pvc-1")
+    simulation.pvcs.add_pvc("data", deleting=True, volume_name="pvc-1")
     run(simulation, until=lambda s: bool(s.results) and s.results[-1].error is not None)
     assert conditions_of(simulation)["Reconciling"] == ("True", "ClaimDeleting")
-    simulation.claims.claims.clear()
+    simulation.pvcs.pvcs.clear()
     run(simulation)
     assert_claimed(simulation)
 
@@ -380,25 +380,25 @@ def test_a_persistent_volume_of_somebody_else_is_left_alone(late: bool) -> None:
     simulation = simulated()
     if late:
         run(simulation, until=lambda s: s.steps[-1:] == ["StartTransfer"])
-    simulation.claims.add_bound_claim("other", VOLUME_ID)
-    strange = simulation.claims.volumes.pop("pvc-other")
-    simulation.claims.volumes[PERSISTENT_VOLUME] = strange
-    simulation.claims.claims.clear()
+    simulation.pvcs.add_bound_pvc("other", VOLUME_ID)
+    strange = simulation.pvcs.volumes.pop("pvc-other")
+    simulation.pvcs.volumes[PERSISTENT_VOLUME] = strange
+    simulation.pvcs.pvcs.clear()
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, "PersistentVolumeTaken")
-    assert simulation.claims.volumes == {PERSISTENT_VOLUME: strange}
+    assert simulation.pvcs.volumes == {PERSISTENT_VOLUME: strange}
     assert_nothing_left(simulation)
     assert late or "create_image" not in simulation.faults.effects
 
 
-def test_a_claim_that_is_deleted_before_it_is_bound() -> None:
+def test_a_pvc_that_is_deleted_before_it_is_bound() -> None:
     simulation = simulated()
     run(simulation, until=lambda s: s.steps[-1:] == ["CreateClaim"])
-    simulation.claims.find_claim("data")
+    simulation.pvcs.find_pvc("data")
     simulation.clock.advance(60)
-    bound = simulation.claims.find_claim("data")
+    bound = simulation.pvcs.find_pvc("data")
     assert bound is not None and bound.phase == "Bound"
-    simulation.claims.delete_claim("data", bound.uid)
+    simulation.pvcs.delete_pvc("data", bound.uid)
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, "ClaimLost")
     assert_gone(simulation)
@@ -406,11 +406,11 @@ def test_a_claim_that_is_deleted_before_it_is_bound() -> None:
 
 def test_a_cloud_that_is_not_the_drivers_makes_no_persistent_volume() -> None:
     simulation = simulated()
-    simulation.claims.allowed = False
+    simulation.pvcs.allowed = False
     run(simulation, until=lambda s: bool(s.results) and s.results[-1].error is not None)
     assert conditions_of(simulation)["Stalled"] == ("True", "ClaimsNotAllowed")
     assert simulation.faults.effects.count("create_image") == 0
-    simulation.claims.allowed = True
+    simulation.pvcs.allowed = True
     run(simulation)
     assert_claimed(simulation)
 
@@ -419,15 +419,15 @@ def test_a_cloud_that_is_not_the_drivers_makes_no_persistent_volume() -> None:
 
 
 def claimed_backup() -> BackupSimulation:
-    simulation = BackupSimulation(volume_id=None, claim_name="db", tags={"app": "shop"})
+    simulation = BackupSimulation(volume_id=None, pvc_name="db", tags={"app": "shop"})
     simulation.cloud.add_volume(VOLUME_ID, status="in-use")
     return simulation
 
 
-def assert_of_the_claim(simulation: BackupSimulation) -> None:
+def assert_of_the_pvc(simulation: BackupSimulation) -> None:
     assert outcome_of(simulation) == (Phase.COMPLETED, "Committed")
-    memory = simulation.stored.record.memory
-    assert memory.source is not None and memory.source.id == VOLUME_ID
+    state = simulation.stored.record.state
+    assert state.source is not None and state.source.id == VOLUME_ID
     (session,) = simulation.bank.sessions.values()
     assert session.tags == {
         "app": "shop",
@@ -442,33 +442,33 @@ def assert_of_the_claim(simulation: BackupSimulation) -> None:
     }
 
 
-def test_a_claim_is_backed_up_and_comes_back_as_it_was() -> None:
+def test_a_pvc_is_backed_up_and_comes_back_as_it_was() -> None:
     simulation = claimed_backup()
-    simulation.claims.add_bound_claim("db", VOLUME_ID, storage_class="fast")
+    simulation.pvcs.add_bound_pvc("db", VOLUME_ID, storage_class="fast")
     run(simulation)
-    assert_of_the_claim(simulation)
+    assert_of_the_pvc(simulation)
 
     back = simulated()
     (session,) = simulation.bank.sessions.values()
     back.bank.sessions[BACKUP_ID].tags = session.tags
     run(back)
     assert_claimed(back)
-    plan = back.stored.record.memory.claim
+    plan = back.stored.record.state.pvc
     assert plan is not None
     assert (plan.storage_class, plan.fs_type, plan.name) == ("fast", "xfs", "data")
 
 
-def test_what_the_claim_says_is_pinned_with_the_volume() -> None:
+def test_what_the_pvc_says_is_pinned_with_the_volume() -> None:
     simulation = claimed_backup()
-    simulation.claims.add_bound_claim("db", VOLUME_ID, storage_class="fast")
+    simulation.pvcs.add_bound_pvc("db", VOLUME_ID, storage_class="fast")
     run(simulation, until=lambda s: s.steps[-1:] == ["PinSource"])
-    simulation.claims.claims.clear()
-    simulation.claims.volumes.clear()
+    simulation.pvcs.pvcs.clear()
+    simulation.pvcs.volumes.clear()
     run(simulation)
-    assert_of_the_claim(simulation)
+    assert_of_the_pvc(simulation)
 
 
-def test_a_claim_that_is_bound_later_is_waited_for() -> None:
+def test_a_pvc_that_is_bound_later_is_waited_for() -> None:
     simulation = claimed_backup()
 
     def failing(s: Simulation) -> bool:
@@ -476,19 +476,19 @@ def test_a_claim_that_is_bound_later_is_waited_for() -> None:
 
     run(simulation, until=failing)
     assert conditions_of(simulation)["Accepted"] == ("False", "ClaimNotFound")
-    simulation.claims.add_claim("db", storage_class="fast")
+    simulation.pvcs.add_pvc("db", storage_class="fast")
     simulation.results.clear()
     simulation.clock.advance(3600)
     run(simulation, until=failing)
     assert conditions_of(simulation)["Accepted"] == ("False", "ClaimNotBound")
-    simulation.claims.add_bound_claim("db", VOLUME_ID, storage_class="fast")
+    simulation.pvcs.add_bound_pvc("db", VOLUME_ID, storage_class="fast")
     run(simulation)
-    assert_of_the_claim(simulation)
+    assert_of_the_pvc(simulation)
 
 
 def test_an_outage_of_kubernetes_is_waited_for() -> None:
     simulation = claimed_backup()
-    simulation.claims.add_bound_claim("db", VOLUME_ID, storage_class="fast")
+    simulation.pvcs.add_bound_pvc("db", VOLUME_ID, storage_class="fast")
     simulation.faults.fail_next("find_persistent_volume", Conflict("busy"), times=3)
     run(simulation)
-    assert_of_the_claim(simulation)
+    assert_of_the_pvc(simulation)

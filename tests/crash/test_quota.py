@@ -69,7 +69,7 @@ class ProjectWithQuota(NamespaceWithBackup):
 
     def restart(self):
         context, self.queue = self.context, WorkQueue(clock=lambda: self.clock.now().timestamp())
-        context.transfer_slots, context.turns = self.slots, RunQueue(self.slots, self.queue.wake)
+        context.transfer_slots, context.run_queue = self.slots, RunQueue(self.slots, self.queue.wake)
         context.sets = SetIndex(self.queue.add)
         self.of = {VOLUME_BACKUP: BackupReconciler(context), VOLUME_RESTORE: RestoreReconciler(context)}
         for key in reversed(self.keys):
@@ -123,11 +123,11 @@ class ProjectWithQuota(NamespaceWithBackup):
         end = self.clock.now() + timedelta(minutes=minutes)
         while not (until or self.has_ended)():
             assert self.clock.now() < end, [condition(self.raw(key), "Ready").get("message") for key in self.keys]
-            if not self.tick():
+            if not self.reconcile():
                 self.clock.advance(1)
         return self
 
-    def tick(self):
+    def reconcile(self):
         if (key := self.queue.take_due()) is None:
             return False
         try:
@@ -151,7 +151,7 @@ class ProjectWithQuota(NamespaceWithBackup):
 
 
 @pytest.mark.parametrize("as_set", [False, True])
-def test_snapshots_leave_room_for_a_temporary_volume_with_cinders_defaults(as_set):
+def test_snapshots_leave_space_for_a_temporary_volume_with_cinders_defaults(as_set):
     project = ProjectWithQuota() if as_set else ProjectWithQuota(*[100] * 6)
     if as_set:
         project.set(*[100] * 6)
@@ -273,7 +273,7 @@ def test_a_reading_that_fails_for_a_moment_lets_nobody_pass(hooks):
 
 
 @pytest.mark.parametrize("crash", ["", "before", "after"])
-def test_a_snapshot_is_given_back_if_a_stranger_takes_the_room_of_the_volumes(crash):
+def test_a_snapshot_is_given_back_if_a_stranger_takes_the_space_of_the_volumes(crash):
     project = ProjectWithQuota(100, 100, 100).leave(gigabytes=600)
     project.work(lambda: len(project.cloud.snapshots) == 3)
     project.cloud.add_volume("stranger", size_gib=300)
@@ -326,7 +326,7 @@ def test_backups_that_do_not_know_of_each_other_do_not_block_each_other():
     assert project.leave(gigabytes=200).work(minutes=15).reasons() == ["Committed"] * 2
 
 
-def test_backups_take_turns_at_the_quota_of_the_project_of_the_nodes():
+def test_backups_alternate_at_the_quota_of_the_project_of_the_nodes():
     runs, quota = [BackupSimulation(transport=Transport.DEVICE) for _ in range(3)], Reservations(lambda key: None)
     cloud, clock = runs[0].cloud, runs[0].clock
     cloud.quotas["nodes"] = {"volumes": 1}
@@ -339,7 +339,7 @@ def test_backups_take_turns_at_the_quota_of_the_project_of_the_nodes():
         for number, run in enumerate(runs):
             record = run.stored.record
             result = reconcile_run(BACKUPS, record, replace(run.world(), ask_quota=partial(quota.ask, number)))
-            quota.see(number, backup_quota_states(record.request, result.memory, clock.now(), ""), clock.now())
+            quota.see(number, backup_quota_states(record.request, result.state, clock.now(), ""), clock.now())
             phases[number] = result.report.phase
     assert ([*phases.values()], cloud.over_quota) == ([Phase.COMPLETED] * 3, [])
 
@@ -360,6 +360,6 @@ def test_those_behind_a_slow_backup_complete(members, slow):
     project.cloud.faults.fail_next("upload_to_image", Unavailable("503"), times=16 * (slow == "upload"))
     project.leave(volumes=1)
     while not project.has_ended() and (age := project.clock.now() - project.began_at) < timedelta(days=3):
-        if not project.tick():
+        if not project.reconcile():
             project.clock.advance(600 if age > timedelta(seconds=20) else 1)
     assert project.reasons() == ["Committed"] * members

@@ -12,7 +12,7 @@ from cinderbank.runs.volume_properties import LEFT_OUT_TAG, MAX_TOTAL_CHARACTERS
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up
-from tests.crash.test_swap import installed
+from tests.crash.test_rollback import installed
 from tests.fakes.devices import FakeDevices
 from tests.sweeps import sample_and_all
 
@@ -38,7 +38,7 @@ def on_zed(request):
 
 
 def assert_only_the_odd_ones_are_lost(site):
-    outcome, [volume] = site.stored.record.memory.outcome, site.cloud.volumes.values()
+    outcome, [volume] = site.stored.record.state.outcome, site.cloud.volumes.values()
     assert (outcome.reason, volume.name, volume.content, volume.bootable) == ("Restored", "db", "data", True)
     assert (volume.image_metadata, without_tags(volume.metadata)) == (BOOTS, {"app": "shop", "tier": "db"})
     assert RESTORE_TAG in volume.metadata and UNFINISHED not in volume.metadata
@@ -68,7 +68,7 @@ def test_also_with_a_crash_at_any_effect(on_zed, stride):
 def test_any_refusal_of_one_key_leaves_the_others(verb, kind, status):
     site = RestoreSimulation(replace(OLD, image_metadata=BOOTS), retry_limit=0)
     site.faults.fail_next(verb, kind("no", status_code=status), times=2)  # all at once, then the first by itself
-    message, [volume] = run(site).stored.record.memory.outcome.message, site.cloud.volumes.values()
+    message, [volume] = run(site).stored.record.state.outcome.message, site.cloud.volumes.values()
     [wrong] = volume.image_metadata.keys() ^ BOOTS.keys()
     assert f"({wrong})" in message
 
@@ -76,16 +76,16 @@ def test_any_refusal_of_one_key_leaves_the_others(verb, kind, status):
 def test_an_outage_is_not_tried_for_each_key():
     site = RestoreSimulation(replace(OLD, image_metadata=BOOTS))
     site.faults.fail_next("set_image_metadata", Unavailable("no connection"))
-    assert "but" not in run(site).stored.record.memory.outcome.message
+    assert "but" not in run(site).stored.record.state.outcome.message
     assert site.faults.tried.count("set_image_metadata") == 2
 
 
-def test_a_swap_names_the_loss_too():
+def test_a_rollback_names_the_loss_too():
     site = installed()
     site.bank.sessions[BACKUP_ID].source = ODD
-    [back] = site.swap("back", "data-1")
-    assert site.run() and back.record.memory.outcome.reason == "Replaced"
-    assert "owner@team" in back.record.memory.outcome.message
+    [back] = site.rollback("back", "data-1")
+    assert site.run() and back.record.state.outcome.reason == "Replaced"
+    assert "owner@team" in back.record.state.outcome.message
 
 
 def test_a_backup_keeps_what_glance_refuses(on_zed):
@@ -99,7 +99,7 @@ def test_a_backup_keeps_what_glance_refuses(on_zed):
 def test_a_drill_is_not_stopped_by_any_of_them(on_zed):
     site = on_zed(RestoreSimulation, ODD, drill=True)
     site.cloud.added_properties.update(IMPORTED)
-    assert run(site).stored.record.memory.outcome.reason == "Verified"
+    assert run(site).stored.record.state.outcome.reason == "Verified"
 
 
 def test_a_property_that_the_schema_of_glance_refuses_is_not_taken_for_the_format():
@@ -119,7 +119,7 @@ def test_a_value_that_is_too_long_for_the_bank_is_named_by_the_backup_and_by_its
     restore = RestoreSimulation(session.source)
     restore.bank.sessions[BACKUP_ID].tags = session.tags
     for each in (site, run(restore)):
-        assert "too long for it (license)" in each.stored.record.memory.outcome.message
+        assert "too long for it (license)" in each.stored.record.state.outcome.message
         assert "PropertiesNotBackedUp" in [reason for reason, _, _ in each.stored.events]
 
 

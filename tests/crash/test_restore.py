@@ -28,21 +28,21 @@ POINTS = [(n, when) for n in range(EFFECTS) for when in ("before", "after")]
 
 
 def assert_restored(simulation: RestoreSimulation) -> None:
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert memory.outcome.final
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert state.outcome.final
     simulation.clock.advance(3600)
     simulation.cloud.settle()
     (volume,) = simulation.cloud.volumes.values()
-    assert (volume.id, volume.content, volume.status) == (memory.created_volume_id, "data", "available")
+    assert (volume.id, volume.content, volume.status) == (state.created_volume_id, "data", "available")
     assert (volume.name, volume.volume_type, volume.bootable) == ("db", "ssd", False)
-    whole_copy_mark = {} if simulation.stored.record.request.salvage else {RESTORED_BACKUP_ID: memory.backup_id}
+    whole_copy_mark = {} if simulation.stored.record.request.salvage else {RESTORED_BACKUP_ID: state.backup_id}
     # A restore whose request for the proof fails goes on without it.
     assert {key: value for key, value in volume.metadata.items() if key != UNWRITTEN_AT} == {
         "app": "shop",
         RESTORE_TAG: "uid-1",
         **whole_copy_mark,
-        RESTORED_FROM_BACKUP: memory.backup_id,
+        RESTORED_FROM_BACKUP: state.backup_id,
         **restored_volume_metadata(OLD.id, {}, volume.created_at),
         **({PARENT_TAG: volume.copy_of} if volume.snapshot_id else {}),
     }
@@ -58,7 +58,7 @@ def assert_nothing_left(simulation: RestoreSimulation) -> None:
     assert simulation.cloud.volumes == {}
     assert simulation.cloud.images == {}
     assert simulation.bank.pins == set()
-    assert all(session.sealed for session in simulation.bank.sessions.values())
+    assert all(session.committed for session in simulation.bank.sessions.values())
 
 
 def test_clean_run() -> None:
@@ -151,8 +151,8 @@ BOOTABLE = replace(
 
 
 def assert_like_the_old_one(simulation: RestoreSimulation) -> None:
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.reason == "Restored"
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.reason == "Restored"
     (volume,) = simulation.cloud.volumes.values()
     assert volume.bootable
     assert volume.description == "root disk"
@@ -189,9 +189,9 @@ def test_what_can_not_be_put_back_never_spoils_the_bytes(verb: str, error: Excep
     simulation = RestoreSimulation(source, retry_limit=2)
     simulation.faults.fail_next(verb, error, times=99)
     run(simulation)
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert "could not be" in memory.outcome.message
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert "could not be" in state.outcome.message
     step = "".join(word.capitalize() for word in verb.split("_"))
     assert simulation.steps.count(step) == 3
     (volume,) = simulation.cloud.volumes.values()
@@ -220,7 +220,7 @@ def a_newer_one_comes(simulation: RestoreSimulation) -> None:
 @pytest.mark.parametrize("stride", sample_and_all(9, 1))
 def test_what_was_resolved_stays_whatever_comes_later_and_wherever_it_crashes(stride: int) -> None:
     def resolved(simulation: Simulation) -> bool:
-        return simulation.stored.record.memory.resolved is not None
+        return simulation.stored.record.state.resolved is not None
 
     clean = by_volume()
     run(clean, until=resolved)
@@ -236,9 +236,9 @@ def test_what_was_resolved_stays_whatever_comes_later_and_wherever_it_crashes(st
         simulation.faults.crashes = {point}
         run(simulation)
         assert simulation.crashes == 1
-        memory = simulation.stored.record.memory
-        assert memory.resolved is not None and memory.backup_id == BACKUP_ID
-        assert memory.resolved.bank_name == "main"
+        state = simulation.stored.record.state
+        assert state.resolved is not None and state.backup_id == BACKUP_ID
+        assert state.resolved.bank_name == "main"
         assert_restored(simulation)
 
 
@@ -252,9 +252,9 @@ def test_what_was_resolved_is_asked_for_at_its_site_alone() -> None:
 def test_a_backup_of_another_site_is_not_taken() -> None:
     simulation = RestoreSimulation(site="site-b")
     run(simulation)
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.outcome.reason == "BackupNotFound"
-    assert "of site site-b" in memory.outcome.message
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.outcome.reason == "BackupNotFound"
+    assert "of site site-b" in state.outcome.message
     assert simulation.cloud.volumes == {}
 
 
@@ -264,15 +264,15 @@ def test_a_crash_before_it_is_pinned_may_find_another_one() -> None:
     run(simulation, until=lambda s: s.crashes == 1)
     a_newer_one_comes(simulation)
     run(simulation)
-    assert simulation.stored.record.memory.backup_id == NEWER
+    assert simulation.stored.record.state.backup_id == NEWER
 
 
 def test_a_resolved_backup_that_is_deleted_meanwhile_is_not_replaced() -> None:
     simulation = by_volume()
-    run(simulation, until=lambda s: s.stored.record.memory.resolved is not None)
+    run(simulation, until=lambda s: s.stored.record.state.resolved is not None)
     simulation.bank.sessions[BACKUP_ID].has_tombstone = True
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "BackupNotFound"
     assert BACKUP_ID in outcome.message
     assert_nothing_left(simulation)
@@ -282,9 +282,9 @@ def test_nothing_that_fits() -> None:
     simulation = by_volume()
     simulation.bank.sessions.clear()
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "NoBackupFits"
-    assert simulation.stored.record.memory.backup_id is None
+    assert simulation.stored.record.state.backup_id is None
     assert not simulation.stored.record.identity.has_finalizer
 
 
@@ -301,12 +301,12 @@ def test_a_dry_run_makes_nothing_wherever_it_crashes(on_delete: OnDelete) -> Non
             simulation.faults.crashes = {(number, when)}
             run(simulation)
             assert set(simulation.faults.effects) == {"publish"}
-            memory = simulation.stored.record.memory
-            assert memory.outcome is not None
-            assert (memory.outcome.phase, memory.outcome.reason) == (Phase.COMPLETED, "DryRun")
-            assert memory.outcome.final
-            assert memory.plan is not None and memory.backup_id == BACKUP_ID
-            assert [each.reason for each in memory.plan.warnings] == ["QuotaTooSmall", "BackupDamaged"]
+            state = simulation.stored.record.state
+            assert state.outcome is not None
+            assert (state.outcome.phase, state.outcome.reason) == (Phase.COMPLETED, "DryRun")
+            assert state.outcome.final
+            assert state.plan is not None and state.backup_id == BACKUP_ID
+            assert [each.reason for each in state.plan.warnings] == ["QuotaTooSmall", "BackupDamaged"]
             assert simulation.bank.pins == set()
             simulation.stored.delete()
             assert simulation.stored.gone, "no finalizer was ever on"
@@ -315,7 +315,7 @@ def test_a_dry_run_makes_nothing_wherever_it_crashes(on_delete: OnDelete) -> Non
 def test_a_type_or_zone_that_is_not_here() -> None:
     simulation = RestoreSimulation(wanted=PlacementRequest(volume_type="gold"))
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "VolumeTypeNotFound"
     assert "it has ssd, hdd" in outcome.message
     assert_nothing_left(simulation)
@@ -353,7 +353,7 @@ def test_a_volume_that_fails_is_made_again_and_then_it_is_enough() -> None:
     simulation = RestoreSimulation(retry_limit=2)
     simulation.cloud.turn_out("volume", "error", times=3)
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.phase is Phase.FAILED
     assert outcome.reason == "VolumeFailed"
     assert "no weighed backends" in outcome.message
@@ -364,7 +364,7 @@ def test_a_backup_that_is_not_there() -> None:
     simulation = RestoreSimulation()
     simulation.bank.sessions.clear()
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "BackupNotFound"
     assert not simulation.stored.record.identity.has_finalizer
 
@@ -375,6 +375,6 @@ def test_content_that_is_not_the_backups_never_becomes_a_volume() -> None:
     for session in simulation.bank.sessions.values():
         session.content = "other"
     run(simulation)
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.reason == "ContentHashMismatch"
     assert_nothing_left(simulation)

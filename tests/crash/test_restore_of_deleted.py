@@ -37,7 +37,7 @@ def deleted_after(stage: str) -> RestoreSimulation:
 
 def ended_well(simulation: RestoreSimulation) -> bool:
     """Whether it was restored; else it says that the backup is not there, and left nothing."""
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.final
     if outcome.phase is Phase.COMPLETED:
         assert_restored(simulation)

@@ -23,7 +23,7 @@ def restored(request):
             site.transfers.devices = FakeDevices(site.cloud)
         [volume] = run(site, until=lambda s: bool(s.cloud.volumes)).cloud.volumes.values()
         volume.metadata.update(of_driver)
-        assert run(site).stored.record.memory.outcome.phase == "Completed"
+        assert run(site).stored.record.state.outcome.phase == "Completed"
         return volume.metadata
 
     return metadata
@@ -50,7 +50,7 @@ def test_a_volume_names_its_source_and_the_first_of_its_line(restored, had, orig
 
 
 def warnings_of(site):
-    return {each.reason: each.message for each in run(site).stored.record.memory.plan.warnings}
+    return {each.reason: each.message for each in run(site).stored.record.state.plan.warnings}
 
 
 @pytest.mark.parametrize(
@@ -62,9 +62,9 @@ def warnings_of(site):
         ({"fs_type": "xfs", "storage_class": "fast"}, []),
     ],
 )
-def test_the_plan_names_each_default_for_a_backup_that_has_only_the_name_of_its_claim(asked, unknown):
+def test_the_plan_names_each_default_for_a_backup_that_has_only_the_name_of_its_pvc(asked, unknown):
     old = replace(OLD, metadata={lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"})
-    site = RestoreSimulation(old, claim=PvcRequest("data", **asked), dry_run=True)
+    site = RestoreSimulation(old, pvc=PvcRequest("data", **asked), dry_run=True)
     if "volume_mode" in asked:
         site.bank.sessions[BACKUP_ID].start = b"unknown"
     found = warnings_of(site)
@@ -73,15 +73,15 @@ def test_the_plan_names_each_default_for_a_backup_that_has_only_the_name_of_its_
     assert "ClaimLabelsNotRestored" in found
 
 
-def test_the_plan_names_the_labels_that_an_existing_claim_lacks():
-    site = RestoreSimulation(claim=PvcRequest("data"), dry_run=True)
+def test_the_plan_names_the_labels_that_an_existing_pvc_lacks():
+    site = RestoreSimulation(pvc=PvcRequest("data"), dry_run=True)
     had = PvcVolume("data", "", metadata=PvcMetadata({"app": "db", "backup": "daily"}))
     site.bank.sessions[BACKUP_ID].tags = pvc_to_tags(had, "shop")
-    site.claims.add_claim("data", labels={"app": "db"})
+    site.pvcs.add_pvc("data", labels={"app": "db"})
     assert "does not get backup, because it exists" in warnings_of(site)["ClaimLabelsNotRestored"]
 
 
-def test_the_plan_says_that_a_backup_has_its_claim_but_not_the_labels():
-    site = RestoreSimulation(claim=PvcRequest("data"), dry_run=True)
+def test_the_plan_says_that_a_backup_has_its_pvc_but_not_the_labels():
+    site = RestoreSimulation(pvc=PvcRequest("data"), dry_run=True)
     site.bank.sessions[BACKUP_ID].tags = pvc_to_tags(PvcVolume("data", "", "fast"), "shop")
     assert "backup has none" in warnings_of(site)["ClaimLabelsNotRestored"]

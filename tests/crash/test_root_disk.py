@@ -36,8 +36,8 @@ class RootBackup(BackupSimulation):
         return replace(super().world(), nova=lambda: FakeNova(self.cloud))
 
     @property
-    def memory(self):
-        return self.stored.record.memory
+    def state(self):
+        return self.stored.record.state
 
     def until_image(self):
         run(self, until=lambda _: self.cloud.images)
@@ -48,11 +48,11 @@ class RootBackup(BackupSimulation):
         assert_no_leftovers(self)
         assert self.transfers.devices is None or self.transfers.devices.observe() is None
         assert not [each for each in self.results if each.error and each.error.reason == "InternalError"]
-        return self.memory.outcome
+        return self.state.outcome
 
     def assert_backed_up(self):
-        assert self.finish().phase is Phase.COMPLETED, self.memory.outcome
-        assert [each.content for each in self.bank.sessions.values() if each.sealed] == ["system"]
+        assert self.finish().phase is Phase.COMPLETED, self.state.outcome
+        assert [each.content for each in self.bank.sessions.values() if each.committed] == ["system"]
         assert self.disk.images_made == 1 and not self.stored.record.identity.has_finalizer
 
     def assert_refused(self, text, reason="RootDiskUnsupported"):
@@ -73,7 +73,7 @@ def crashed_backups(transport, stride):
 def test_one_crash(transport, stride):
     for backup in crashed_backups(transport, stride):
         backup.assert_backed_up()
-        assert (backup.memory.transport == "Device") == (transport == "Device")
+        assert (backup.state.transport == "Device") == (transport == "Device")
 
 
 @transports
@@ -115,7 +115,7 @@ def test_a_cancel_or_deletion_at_every_effect(transport, stride, how):
 def test_the_server_is_deleted_at_every_effect(transport, stride):
     for backup in crashed_backups(transport, stride):
         backup.cloud.servers.clear()
-        if backup.memory.snapshot_taken_at:
+        if backup.state.snapshot_taken_at:
             backup.assert_backed_up()
         else:
             for image in backup.cloud.images.values():
@@ -151,7 +151,7 @@ def test_only_a_real_kernel_id_is_refused():
     real.disk.properties["kernel_id"], placeholder.disk.properties["kernel_id"] = SERVER, "nokernel"
     real.assert_refused("kernel_id")
     placeholder.assert_backed_up()
-    assert placeholder.memory.source.image_metadata == {"hw_firmware_type": "uefi"}
+    assert placeholder.state.source.image_metadata == {"hw_firmware_type": "uefi"}
 
 
 def test_a_server_that_boots_from_a_volume_is_refused():
@@ -190,7 +190,7 @@ def test_the_largest_size_counts(flavor_gib, min_disk_gib, image_bytes):
     image.full_size_bytes, facts = image_bytes, image.facts
     image.facts = lambda: replace(facts(), min_disk_gib=min_disk_gib)
     backup.assert_backed_up()
-    assert backup.memory.size_bytes == 3 * GIB
+    assert backup.state.size_bytes == 3 * GIB
 
 
 def test_the_id_of_a_root_disk_never_changes():

@@ -40,7 +40,7 @@ def test_one_crash_on_ceph_without_a_default_zone(stride):
         backup = without_default_zone(on_ceph(), "az2")
         backup.faults.crashes = {point}
         backup.assert_backed_up()
-        assert backup.memory.source.availability_zone == "az2" and not backup.cloud.left_in_pool
+        assert backup.state.source.availability_zone == "az2" and not backup.cloud.left_in_pool
 
 
 @pytest.mark.parametrize("how", ["cancel", "delete"])
@@ -87,7 +87,7 @@ def test_a_fallback_to_raw_leaves_nothing_in_the_trash(setting):
     backup = on_ceph(1)
     vars(backup.cloud).update(setting)
     backup.assert_backed_up()
-    assert backup.memory.transport == "Raw" and not backup.cloud.left_in_pool
+    assert backup.state.transport == "Raw" and not backup.cloud.left_in_pool
 
 
 ZONES = {
@@ -104,7 +104,7 @@ def test_the_zone_of_the_temporary_volume(has_default, server_zone, failures, ex
     backup.cloud.has_default_zone = has_default
     backup.cloud.turn_out("volume", "error", times=failures)
     backup.assert_backed_up()
-    assert backup.memory.source.availability_zone == expected
+    assert backup.state.source.availability_zone == expected
 
 
 @transports
@@ -115,7 +115,7 @@ def test_a_named_type_replaces_a_default_that_is_encrypted_and_has_no_quota(tran
     backup.cloud.quotas[""] = {"volumes_luks": 0}
     backup.request(root_disk_volume_type=named)
     backup.assert_backed_up()
-    assert backup.memory.source.volume_type == "hdd"
+    assert backup.state.source.volume_type == "hdd"
 
 
 def test_an_unknown_type_fails_before_the_disk_is_copied():

@@ -26,7 +26,7 @@ def on(array, site):
 def stored_bytes(site):
     assert_backed_up(site)
     [session] = site.bank.sessions.values()
-    assert session.size_bytes == site.stored.record.memory.size_bytes
+    assert session.size_bytes == site.stored.record.state.size_bytes
     return session.size_bytes
 
 
@@ -37,7 +37,7 @@ def test_a_backup_has_the_whole_disk(array, transport):
     assert stored_bytes(site) == ARRAYS[array][1]
     assert site.steps.count("StartTransfer") == 1
     assert ("FallBack" in site.steps) == ((array, transport) == ("PowerMax", Transport.AUTO))
-    assert site.stored.record.memory.source.size_gib == 1
+    assert site.stored.record.state.source.size_gib == 1
 
 
 @pytest.mark.parametrize("transport", [Transport.AUTO, Transport.DEVICE])
@@ -52,39 +52,39 @@ def test_the_size_survives_a_crash_at_any_effect(transport, stride):
 def test_a_raw_image_shows_the_size_if_glance_does_not_look_into_others():
     site = on("PowerMax", BackupSimulation())
     site.cloud.inspects = False
-    assert stored_bytes(run(site)) == CYLINDERS and site.stored.record.memory.transport is Transport.RAW
+    assert stored_bytes(run(site)) == CYLINDERS and site.stored.record.state.transport is Transport.RAW
 
 
 @pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MIB, GIB + MAX_EXTRA_DISK_BYTES + MIB, 8 * GIB])
 def test_a_disk_that_cinder_has_unpacked_does_not_pass_for_a_rounded_one(inner_bytes):
     site = BackupSimulation(transport=Transport.VDI)
     site.cloud.volumes["source"].content = f"qcow2 of {inner_bytes // MIB} MiB: data"
-    assert run(site).stored.record.memory.outcome.reason == "ImageSizeMismatch" and not site.bank.sessions
+    assert run(site).stored.record.state.outcome.reason == "ImageSizeMismatch" and not site.bank.sessions
 
 
 def of_rounded_backup(array, **request):
     site = on(array, RestoreSimulation(**request))
     site.bank.sessions[BACKUP_ID].size_bytes = CYLINDERS
-    return run(site).stored.record.memory, site
+    return run(site).stored.record.state, site
 
 
 @pytest.mark.parametrize("array", ["exact", "PowerMax"])
 @pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.DEVICE])
 def test_a_restore_takes_the_next_gib_and_says_why(array, transport):
-    memory, site = of_rounded_backup(array, transport=transport)
-    [volume], [warned] = site.cloud.volumes.values(), memory.placement.warnings
-    assert (memory.outcome.reason, volume.size_gib, volume.content) == ("Restored", 2, "data")
+    state, site = of_rounded_backup(array, transport=transport)
+    [volume], [warned] = site.cloud.volumes.values(), state.placement.warnings
+    assert (state.outcome.reason, volume.size_gib, volume.content) == ("Restored", 2, "data")
     assert warned.reason == "VolumeGrows" and f"{CYLINDERS - GIB} bytes larger" in warned.message
 
 
 def test_a_restore_never_cuts_the_end_off():
-    memory, site = of_rounded_backup("PowerMax", size_gib=1)
-    assert memory.outcome.reason == "TargetTooSmall" and not site.cloud.volumes
+    state, site = of_rounded_backup("PowerMax", size_gib=1)
+    assert state.outcome.reason == "TargetTooSmall" and not site.cloud.volumes
 
 
 @pytest.mark.parametrize("array", ["exact", *ARRAYS])
 @pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.DEVICE])
 def test_a_drill_compares_a_rounded_scratch_volume(array, transport):
-    memory, site = of_rounded_backup(array, transport=transport, drill=True)
-    assert memory.outcome.reason == "Verified" and f"all {CYLINDERS} bytes" in memory.outcome.message
+    state, site = of_rounded_backup(array, transport=transport, drill=True)
+    assert state.outcome.reason == "Verified" and f"all {CYLINDERS} bytes" in state.outcome.message
     assert site.steps.count("StartComparison") == 1 and not site.cloud.volumes

@@ -39,12 +39,12 @@ def hook(app: str = "db", **changes: str) -> Raw:
 class LimitedCinder(FakeCinder):
     """Has a quota for temporary resources. Each has 1 GiB."""
 
-    most_snapshots = most_gib = 10_000
+    max_snapshots = max_gib = 10_000
 
     def quota_left(self) -> FreeQuota:
         self.cloud.settle()
         snapshots, volumes = len(self.cloud.snapshots), sum(bool(v.snapshot_id) for v in self.cloud.volumes.values())
-        return FreeQuota(None, self.most_gib - snapshots - volumes, self.most_snapshots - snapshots)
+        return FreeQuota(None, self.max_gib - snapshots - volumes, self.max_snapshots - snapshots)
 
     def create_snapshot(self, *given: Any, **named: Any) -> Any:
         if not self.quota_left().snapshots or not self.quota_left().gib:
@@ -91,7 +91,7 @@ class OperatorWithHooks(NamespaceWithBackup):
     def restart(self) -> None:
         super().restart()
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns, self.context.sets = RunQueue(1, self.queue.wake), SetIndex(self.queue.add)
+        self.context.run_queue, self.context.sets = RunQueue(1, self.queue.wake), SetIndex(self.queue.add)
         self.watch: list[tuple[datetime, Raw]] = []
         for key in self.keys:
             self.see(key)
@@ -139,12 +139,12 @@ class OperatorWithHooks(NamespaceWithBackup):
             if (key := self.queue.take_due()) is None:
                 self.clock.advance(0.5 if self.clock.now() < late_at else late_poll_seconds)
                 continue
-            self._tick(key)
+            self._reconcile(key)
             if not self.raw(key) or self.raw(key)["status"]["phase"] in ("Completed", "Failed"):
                 working.discard(key)
         return self
 
-    def _tick(self, key: Key) -> None:
+    def _reconcile(self, key: Key) -> None:
         def gone(key: Key) -> None:
             self.context.sets.forget(key)
             self.runs.forget(key)
@@ -295,9 +295,9 @@ def test_no_data_moves_before_the_last_snapshot_of_the_run() -> None:
     assert shop.work().check().creates() == "ssvv"
 
 
-@pytest.mark.parametrize("quota", ["most_snapshots", "most_gib"])
-def test_sets_take_turns_if_the_quota_is_enough_for_one(quota: str) -> None:
-    shop, count = OperatorWithHooks(), 200 if NIGHTLY and quota == "most_gib" else 6
+@pytest.mark.parametrize("quota", ["max_snapshots", "max_gib"])
+def test_sets_alternate_if_the_quota_is_enough_for_one(quota: str) -> None:
+    shop, count = OperatorWithHooks(), 200 if NIGHTLY and quota == "max_gib" else 6
     setattr(shop.cinder, quota, 3)
     for number in range(count):
         shop.add(f"server-{(count - 1 - number) // 2:04}", 2)  # the first set is the last one in the queue
@@ -308,7 +308,7 @@ def test_sets_take_turns_if_the_quota_is_enough_for_one(quota: str) -> None:
 @pytest.mark.parametrize(("hooks", "ready", "creates"), [([], "Committed", "svsv"), ([hook()], "SetExceedsQuota", "")])
 def test_snapshots_never_take_the_quota_of_the_temporary_volume(hooks: list[Raw], ready: str, creates: str) -> None:
     shop = OperatorWithHooks(2, *hooks)
-    shop.cinder.most_gib = 2
+    shop.cinder.max_gib = 2
     shop.work().check()
     assert (shop.reasons("Ready"), shop.reasons("Together")) == ([ready] * 2, ["SetExceedsQuota"] * 2)
     assert (shop.creates(), shop.pods.freezes) == (creates, {})
@@ -316,7 +316,7 @@ def test_snapshots_never_take_the_quota_of_the_temporary_volume(hooks: list[Raw]
 
 def test_a_set_leaves_quota_for_an_older_backup_without_a_set() -> None:
     shop = OperatorWithHooks()
-    shop.cinder.most_gib, shop.cloud.snapshot_seconds = 4, 10
+    shop.cinder.max_gib, shop.cloud.snapshot_seconds = 4, 10
     for name in ("", "", "", "shop", "shop", "shop"):
         shop.add(name, 3)
     assert shop.work().check().reasons("Ready") == ["Committed"] * 6
@@ -326,7 +326,7 @@ def test_a_set_leaves_quota_for_an_older_backup_without_a_set() -> None:
 def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -> None:
     shop = OperatorWithHooks(1).work(until="Done")
     long = shop.keys[0]
-    shop.cinder.most_snapshots, shop.jobs[long].seconds = 2, 600
+    shop.cinder.max_snapshots, shop.jobs[long].seconds = 2, 600
     for _ in range(3):
         shop.add("too-large", 3)
         shop.raw(shop.keys[-1])["spec"]["timeouts"] = {"snapshot": "1m"}
@@ -335,7 +335,7 @@ def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -
     assert shop.raw(long)["status"]["phase"] == "Transferring"
 
 
-def test_a_partial_set_is_backed_up_and_claims_nothing() -> None:
+def test_a_partial_set_is_backed_up_and_pvcs_nothing() -> None:
     shop = OperatorWithHooks(2, hook())
     for key in shop.keys:
         shop.raw(key)["spec"]["set"]["partial"] = True

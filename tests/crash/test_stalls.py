@@ -43,7 +43,7 @@ def begun(kind, step="AddFinalizer", devices=None, **request):
 
 
 def outcome(site):
-    return site.stored.record.memory.outcome
+    return site.stored.record.state.outcome
 
 
 def told(site, kind):
@@ -59,7 +59,7 @@ def held(site):
 def live(site, hours, poll_seconds=120):
     """Ticks for so long, or to the end. Returns Ready and Stalled of each tick before the outcome."""
     end, said = site.clock.now() + timedelta(hours=hours), []
-    while site.clock.now() < end and (result := site.tick()).requeue_after_seconds is not None:
+    while site.clock.now() < end and (result := site.reconcile()).requeue_after_seconds is not None:
         assert told(site, "Ready").message and told(site, "Ready").reason != "InternalError"
         if outcome(site) is None:
             said.append((told(site, "Ready").message, told(site, "Stalled").status))
@@ -136,7 +136,7 @@ def test_progress_resets_the_clock():
 def test_the_time_without_an_operator_fails_nothing():
     site = begun("backup", "CreateVolume")
     site.faults.fail_next("volumes_tagged", Unavailable("503"), times=4)
-    site.tick()
+    site.reconcile()
     site.clock.advance(3 * 86_400)
     assert_backed_up(run(site))
 
@@ -201,7 +201,7 @@ def test_hours_of_work_on_a_device_outlast_a_lost_node(kind, transport, minutes)
     devices.attach_problem = ""
     devices.attach(devices.volume_id)
     assert outcome(run(site)).phase is Phase.COMPLETED
-    assert (site.stored.record.memory.transport, site.transfers.attempts) == (Transport.DEVICE, [1, 2])
+    assert (site.stored.record.state.transport, site.transfers.attempts) == (Transport.DEVICE, [1, 2])
 
 
 @pytest.mark.parametrize("attach_problem", ["", "the driver refuses"])
@@ -236,12 +236,12 @@ def test_one_stuck_resource_holds_no_other(verb, left, status):
 
 
 def unbound():
-    site = begun("restore", claim=PvcRequest("data"))
-    site.claims.bind_seconds = 1e9
+    site = begun("restore", pvc=PvcRequest("data"))
+    site.pvcs.bind_seconds = 1e9
     return run(site, until=lambda it: "CreateClaim" in it.steps)
 
 
-def test_a_claim_that_never_binds_costs_the_image_and_not_the_restored_volume():
+def test_a_pvc_that_never_binds_costs_the_image_and_not_the_restored_volume():
     site = unbound()
     live(site, 1)
     assert {stalled for _, stalled in live(site, 30, poll_seconds=1800)} == {"True"}
@@ -249,9 +249,9 @@ def test_a_claim_that_never_binds_costs_the_image_and_not_the_restored_volume():
     assert (outcome(site), held(site)) == (None, {"volume"})
 
 
-@pytest.mark.parametrize("verb", ["volumes_tagged", "create_claim"])
+@pytest.mark.parametrize("verb", ["volumes_tagged", "create_pvc"])
 def test_a_finished_volume_outlasts_a_long_outage(verb):
-    site = begun("restore", "CreateVolume", claim=PvcRequest("data"))
+    site = begun("restore", "CreateVolume", pvc=PvcRequest("data"))
     site.faults.fail_next(verb, Unavailable("503"), times=60)
     site.faults.fail_next("set_bootable", Unavailable("503"))
     live(site, 12)

@@ -49,7 +49,7 @@ def spoiled(site):
     """Changes the bytes of the scratch volume after each tick. True once the drill has ended."""
     for volume in site.cloud.volumes.values():
         volume.content = "other bytes"
-    outcome = site.stored.record.memory.outcome
+    outcome = site.stored.record.state.outcome
     return outcome is not None and outcome.final
 
 
@@ -67,12 +67,12 @@ def test_a_run_ends_as_it_would_have_from_each_step(release, scenario, stride):
     for state in every(stride, STATES[release, scenario]):
         site = continued(state)
         run(site, until=spoiled if scenario == "drill-that-differs" else None)
-        outcome = site.stored.record.memory.outcome
+        outcome = site.stored.record.state.outcome
         assert (outcome.phase, outcome.final) == (expected["phase"], True), (state["step"], outcome)
         assert (left_in_the_cloud(site), site.bank.pins) == ([], set()), state["step"]
         if scenario in ("backup", "qcow2"):
             [source], [session] = site.cloud.volumes.values(), site.bank.sessions.values()
-            assert (session.sealed, session.content) == (True, source.content), state["step"]
+            assert (session.committed, session.content) == (True, source.content), state["step"]
         elif scenario == "restore":
             assert [each.content for each in site.cloud.volumes.values()] == ["data"], state["step"]
 
@@ -90,8 +90,8 @@ def test_a_run_can_be_deleted_at_each_step(release, scenario, stride):
 @pytest.mark.parametrize("release", RELEASES)
 def test_lost_and_different_ranges_are_remembered(release):
     salvaged, drilled = (continued(STATES[release, each][-1]) for each in ("salvage", "drill-that-differs"))
-    assert salvaged.stored.record.memory.lost == LostRanges(1, 4096, ((8192, 12287),))
-    assert drilled.stored.record.memory.different.count == 1
+    assert salvaged.stored.record.state.lost == LostRanges(1, 4096, ((8192, 12287),))
+    assert drilled.stored.record.state.different.count == 1
 
 
 def rewritten_status(scenario):
@@ -99,9 +99,9 @@ def rewritten_status(scenario):
     state = STATES["40f5e9e", scenario][-1]
     site = continued(state)
     site.stored.change(replace(site.stored.record, identity=replace(site.stored.record.identity, generation=2)))
-    result = site.tick()
+    result = site.reconcile()
     return RestoreReconciler.status.of(
-        result.memory, result.report, state["object"]["status"], 2, site.clock.now()
+        result.state, result.report, state["object"]["status"], 2, site.clock.now()
     ).dump()
 
 
@@ -125,6 +125,4 @@ def test_a_restore_that_was_flattening_leaves_only_its_volume(is_deleted):
         if "outcome" in status:
             assert kept == [(status["volumeID"], "data")], state["step"]
         else:
-            assert kept == ([] if is_deleted else [(site.stored.record.memory.created_volume_id, "data")]), state[
-                "step"
-            ]
+            assert kept == ([] if is_deleted else [(site.stored.record.state.created_volume_id, "data")]), state["step"]

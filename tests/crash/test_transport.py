@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cinderbank.facts import GIB, JobFailed, VolumeFacts, VolumeId
-from cinderbank.runs.state import Memory, Phase, Transport
+from cinderbank.runs.state import Phase, RunState, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import (
     BackupSimulation,
@@ -26,19 +26,19 @@ EARLIER = "01JC0000000000000000000001"
 VMDK = "vmdk of 512 MiB: data"
 
 
-def memory_of(simulation: Simulation) -> Memory:
-    memory: Memory = simulation.stored.record.memory
-    return memory
+def state_of(simulation: Simulation) -> RunState:
+    state: RunState = simulation.stored.record.state
+    return state
 
 
-def assert_sealed(simulation: BackupSimulation, transport: str, reason: str) -> None:
+def assert_committed(simulation: BackupSimulation, transport: str, reason: str) -> None:
     """One snapshot, one sealed backup with the volume's own bytes, nothing left."""
-    memory = memory_of(simulation)
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert (memory.transport, memory.transport_reason) == (transport, reason)
+    state = state_of(simulation)
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert (state.transport, state.transport_reason) == (transport, reason)
     made = {key: it for key, it in simulation.bank.sessions.items() if key != EARLIER}
     (session,) = made.values()
-    assert session.sealed and session.transport == transport
+    assert session.committed and session.transport == transport
     assert session.content == simulation.cloud.volumes["source"].content
     assert simulation.cloud.snapshots_made == 1
     assert_no_leftovers(simulation)
@@ -78,7 +78,7 @@ def test_auto_goes_by_the_last_backup(used: float, content: str, transport: str,
     simulation = BackupSimulation()
     with_earlier(simulation, used=used, content=content)
     run(simulation)
-    assert_sealed(simulation, transport, reason)
+    assert_committed(simulation, transport, reason)
     assert reasons(simulation).count(reason) == 1
 
 
@@ -89,7 +89,7 @@ def test_auto_looks_only_once_and_only_at_usable_backups() -> None:
     run(simulation, until=lambda s: s.steps[-1:] == ["ChooseTransport"])
     simulation.bank.sessions[EARLIER].has_tombstone = False
     run(simulation)
-    assert_sealed(simulation, "Vdi", "FirstBackup")
+    assert_committed(simulation, "Vdi", "FirstBackup")
 
 
 @pytest.mark.parametrize("asked", [Transport.RAW, Transport.VDI])
@@ -97,7 +97,7 @@ def test_what_was_asked_for(asked: Transport) -> None:
     simulation = BackupSimulation(transport=asked)
     with_earlier(simulation, used=0.1 if asked is Transport.RAW else 0.9)
     run(simulation)
-    assert_sealed(simulation, asked, "Requested")
+    assert_committed(simulation, asked, "Requested")
 
 
 # Where a backup falls back.
@@ -160,7 +160,7 @@ def test_a_backup_falls_back_without_a_new_snapshot(
 ) -> None:
     simulation = backup_with(prepare)
     run(simulation)
-    assert_sealed(simulation, transport, reason)
+    assert_committed(simulation, transport, reason)
     assert reasons(simulation).count(reason) == 1
     assert simulation.faults.effects.count("create_volume_from_snapshot") == 1
     phases = list(dict.fromkeys(report.phase for report in simulation.stored.reports))
@@ -179,7 +179,7 @@ def test_a_backup_that_falls_back_with_one_crash(
         simulation.faults.crashes = {point}
         run(simulation)
         assert simulation.crashes == 1
-        assert_sealed(simulation, transport, reason)
+        assert_committed(simulation, transport, reason)
 
 
 @pytest.mark.parametrize(("prepare", "transport", "reason"), BACKUP_FALLBACKS, ids=BACKUP_IDS)
@@ -195,7 +195,7 @@ def test_a_backup_that_falls_back_with_two_crashes(
         simulation = backup_with(prepare)
         simulation.faults.crashes = crashes
         run(simulation)
-        assert_sealed(simulation, transport, reason)
+        assert_committed(simulation, transport, reason)
 
 
 @pytest.mark.parametrize(
@@ -215,10 +215,10 @@ def test_what_was_asked_for_is_never_changed_in_silence(
 ) -> None:
     simulation = backup_with(prepare, transport=Transport.VDI)
     run(simulation)
-    memory = memory_of(simulation)
-    assert memory.outcome is not None
-    assert (memory.outcome.phase, memory.outcome.reason) == (Phase.FAILED, reason)
-    assert "transport Raw or Auto" in memory.outcome.message
+    state = state_of(simulation)
+    assert state.outcome is not None
+    assert (state.outcome.phase, state.outcome.reason) == (Phase.FAILED, reason)
+    assert "transport Raw or Auto" in state.outcome.message
     assert simulation.bank.sessions == {}
     assert_no_leftovers(simulation)
 
@@ -227,11 +227,11 @@ def test_on_nfs_an_image_inside_is_refused_also_as_raw() -> None:
     simulation = backup_with(holds_an_image)
     simulation.cloud.backend = "nfs"
     run(simulation)
-    memory = memory_of(simulation)
-    assert memory.outcome is not None
-    assert (memory.outcome.phase, memory.outcome.reason) == (Phase.FAILED, "ImageSizeMismatch")
-    assert memory.transport is Transport.RAW
-    assert "Cinder unpacks it" in memory.outcome.message
+    state = state_of(simulation)
+    assert state.outcome is not None
+    assert (state.outcome.phase, state.outcome.reason) == (Phase.FAILED, "ImageSizeMismatch")
+    assert state.transport is Transport.RAW
+    assert "Cinder unpacks it" in state.outcome.message
     assert simulation.bank.sessions == {}
     assert_no_leftovers(simulation)
 
@@ -240,10 +240,10 @@ def test_what_glance_refuses_in_every_way_fails_as_any_upload_does() -> None:
     simulation = backup_with(lambda s: None)
     simulation.cloud.volumes["source"].content = "qcow2-backed of 512 MiB: data"
     run(simulation)
-    memory = memory_of(simulation)
-    assert memory.outcome is not None
-    assert (memory.outcome.phase, memory.outcome.reason) == (Phase.FAILED, "UploadToImageFailed")
-    assert memory.transport is Transport.RAW
+    state = state_of(simulation)
+    assert state.outcome is not None
+    assert (state.outcome.phase, state.outcome.reason) == (Phase.FAILED, "UploadToImageFailed")
+    assert state.transport is Transport.RAW
     assert_no_leftovers(simulation)
 
 
@@ -252,7 +252,7 @@ def test_an_image_that_is_lost_after_it_was_good_is_made_again_as_it_was() -> No
     run(simulation, until=lambda s: s.steps[-1:] == ["StartTransfer"])
     simulation.cloud.images.clear()
     run(simulation)
-    assert_sealed(simulation, "Vdi", "FirstBackup")
+    assert_committed(simulation, "Vdi", "FirstBackup")
 
 
 # Restores.
@@ -267,9 +267,9 @@ def restore_of(content: str = "data", *, data_bytes: int = GIB // 4, **request: 
 
 def assert_volume(simulation: RestoreSimulation, transport: str, reason: str) -> None:
     """One volume with the backup's bytes, as the old one was, and nothing left."""
-    memory = memory_of(simulation)
-    assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
-    assert (memory.transport, memory.transport_reason) == (transport, reason)
+    state = state_of(simulation)
+    assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
+    assert (state.transport, state.transport_reason) == (transport, reason)
     simulation.clock.advance(3600)
     simulation.cloud.settle()
     (volume,) = simulation.cloud.volumes.values()
@@ -281,10 +281,10 @@ def assert_volume(simulation: RestoreSimulation, transport: str, reason: str) ->
 
 
 def assert_refused(simulation: RestoreSimulation, reason: str, way_out: str) -> None:
-    memory = memory_of(simulation)
-    assert memory.outcome is not None
-    assert (memory.outcome.phase, memory.outcome.reason) == (Phase.FAILED, reason)
-    assert way_out in memory.outcome.message
+    state = state_of(simulation)
+    assert state.outcome is not None
+    assert (state.outcome.phase, state.outcome.reason) == (Phase.FAILED, reason)
+    assert way_out in state.outcome.message
     simulation.clock.advance(3600)
     simulation.cloud.settle()
     assert simulation.cloud.volumes == {} and simulation.cloud.images == {}

@@ -33,10 +33,10 @@ def test_what_was_begun_goes_on(
     _fails_ahead(simulation, verb, error, ahead_seconds)
     before = simulation.clock.now()
     run(simulation)
-    memory = simulation.stored.record.memory
-    assert memory.outcome is not None and memory.completed_at is not None
-    assert (memory.outcome.phase, memory.outcome.final) == ("Completed", True)
-    assert memory.completed_at - before < timedelta(minutes=10)
+    state = simulation.stored.record.state
+    assert state.outcome is not None and state.completed_at is not None
+    assert (state.outcome.phase, state.outcome.final) == ("Completed", True)
+    assert state.completed_at - before < timedelta(minutes=10)
 
 
 def test_it_can_be_deleted() -> None:
@@ -52,16 +52,16 @@ def _fails_ahead(simulation: Simulation, verb: str, error: CinderbankError, ahea
     simulation.faults.fail_next(verb, error)
     run(simulation, until=lambda it: bool(it.results and it.results[-1].error))
     record, ahead = simulation.stored.record, timedelta(seconds=ahead_seconds)
-    memory = record.memory
-    assert memory.next_try_at is not None
-    assert memory.last_error is not None
+    state = record.state
+    assert state.next_try_at is not None
+    assert state.last_error is not None
     wrong = replace(
-        memory,
-        next_try_at=memory.next_try_at + ahead,
-        last_error=replace(memory.last_error, at=memory.last_error.at + ahead),
-        intents=tuple(replace(each, at=each.at + ahead) for each in memory.intents),
+        state,
+        next_try_at=state.next_try_at + ahead,
+        last_error=replace(state.last_error, at=state.last_error.at + ahead),
+        intents=tuple(replace(each, at=each.at + ahead) for each in state.intents),
     )
-    simulation.stored.change(replace(record, memory=wrong))
+    simulation.stored.change(replace(record, state=wrong))
 
 
 def test_a_pause_that_is_longer_than_any_is_over() -> None:

@@ -12,11 +12,11 @@ from typing import Any
 from tests.demo import quick
 from tests.demo.screen import Screen, table
 from tests.demo.sizes import DemoFailed, sizes
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, phase_of
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 SAMPLES = ROOT / "deploy" / "samples"
 CONTENT = Content(size_gib=3, used_mib=600, seed=20)
@@ -36,7 +36,7 @@ def main() -> int:
         return quick.main()
     if code:
         return 1
-    stage = RealServices(Rig.open())
+    stage = RealSites(RealEnvironment.open())
     a, b = stage.site("a"), stage.site("b")
     operators = []
     try:
@@ -51,7 +51,7 @@ def main() -> int:
         play(screen, a, b)
         invite(screen)
     except DemoFailed as error:
-        print(f"\nThe demo failed: {error}\nLogs: {stage.rig.state / 'log'}", file=sys.stderr)
+        print(f"\nThe demo failed: {error}\nLogs: {stage.test_env.state / 'log'}", file=sys.stderr)
         return 1
     finally:
         for operator in operators:
@@ -64,7 +64,7 @@ def play(screen: Screen, a: RealSite, b: RealSite) -> None:
 
     screen.title(f"Site A: a volume of {CONTENT.size_gib} GiB, {CONTENT.used_mib} MiB of it used")
     volume_id = a.cloud.make_volume(NAME, CONTENT)
-    screen.say(f"Cinder volume {volume_id} on {a.stage.rig.backend('a')}")
+    screen.say(f"Cinder volume {volume_id} on {a.stage.test_env.backend('a')}")
     furnish(screen, a, at_a)
 
     screen.title("Site A: kubectl create -f deploy/samples/backup.yaml, for that volume")
@@ -79,7 +79,7 @@ def play(screen: Screen, a: RealSite, b: RealSite) -> None:
     create(at_b, "restore.yaml", {"source": source, "target": {"name": NAME}})
     back = follow(screen, at_b, "volumerestore")
     restored_id = back["status"]["volumeID"]
-    screen.say(f"Cinder volume {restored_id} on {b.stage.rig.backend('b')}")
+    screen.say(f"Cinder volume {restored_id} on {b.stage.test_env.backend('b')}")
 
     screen.title("Compare the two volumes directly on the storage back ends, without Cinder or Glance")
     screen.compare(a.volume_sha256(volume_id), b.volume_sha256(restored_id))

@@ -35,7 +35,7 @@ def main(folder: Path = FOLDER) -> int:
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     try:
-        claim(folder)
+        pvc(folder)
         play(Screen(steps=6), folder)
     except (DemoFailed, OSError) as error:
         print(f"\nThe demo failed: {error}", file=sys.stderr)
@@ -48,7 +48,7 @@ def main(folder: Path = FOLDER) -> int:
     return 0
 
 
-def claim(folder: Path) -> None:
+def pvc(folder: Path) -> None:
     """Empty the folder, and keep other demos out of it until this process ends."""
     folder.mkdir(exist_ok=True)
     try:

@@ -17,8 +17,8 @@ from tests.fixtures.bucket import Bucket
 from tests.fixtures.gate import Gate
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
 
 WORKER = os.environ.get("PYTEST_XDIST_WORKER") or os.environ.get("CINDERBANK_NIGHTLY_PART")
 """The name of this process among those that run tests side by side."""
@@ -46,12 +46,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
-def stage() -> RealServices:
-    return RealServices(required_rig(), own_project=WORKER)
+def stage() -> RealSites:
+    return RealSites(required_test_env(), own_project=WORKER)
 
 
 @pytest.fixture(scope="session")
-def shared_nodes(stage: RealServices) -> Iterator[None]:
+def shared_nodes(stage: RealSites) -> Iterator[None]:
     """Nova and a node at each site, started once for the suite `pods`."""
     with devices.nodes(stage):
         yield
@@ -90,11 +90,11 @@ class Running:
         return self.site.namespace(name)
 
 
-def _running(stage: RealServices, letter: str) -> Iterator[Running]:
+def _running(stage: RealSites, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
     site.install()
     # Volumes of this cloud may become persistent volumes: test_pvcs.py.
-    auth_url = stage.rig.site(letter).auth_url
+    auth_url = stage.test_env.site(letter).auth_url
     running = Running(
         site, site.operator({"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "3"})
     )
@@ -104,17 +104,17 @@ def _running(stage: RealServices, letter: str) -> Iterator[Running]:
 
 
 @pytest.fixture(scope="session")
-def a(stage: RealServices) -> Iterator[Running]:
+def a(stage: RealSites) -> Iterator[Running]:
     yield from _running(stage, "a")
 
 
 @pytest.fixture(scope="session")
-def b(stage: RealServices) -> Iterator[Running]:
+def b(stage: RealSites) -> Iterator[Running]:
     yield from _running(stage, "b")
 
 
 @pytest.fixture
-def gate(stage: RealServices) -> Iterator[Gate]:
+def gate(stage: RealSites) -> Iterator[Gate]:
     """In front of the S3 server, for a bank that names `gate.url` as its endpoint."""
     found = Gate(stage.environment["S3_ENDPOINT"])
     yield found
@@ -132,11 +132,11 @@ class SiteNamespaces:
 
 
 @pytest.fixture
-def scene(request: pytest.FixtureRequest, stage: RealServices, a: Running, b: Running) -> SiteNamespaces:
+def scene(request: pytest.FixtureRequest, stage: RealSites, a: Running, b: Running) -> SiteNamespaces:
     return make_scene(stage, a, b, request.node.name)
 
 
-def make_scene(stage: RealServices, a: Running, b: Running, test: str) -> SiteNamespaces:
+def make_scene(stage: RealSites, a: Running, b: Running, test: str) -> SiteNamespaces:
     unique = f"{re.sub('[^a-z0-9]+', '-', test.lower()).strip('-')[:40]}-{os.urandom(3).hex()}"
     at_a, at_b = a.namespace(unique), b.namespace(unique)
     # One site with maintenance is enough for a bank.

@@ -20,7 +20,7 @@ from tests.fixtures.cloud import GIB, MIB
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.namespace import condition
 from tests.fixtures.person import Person
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400)]
 
@@ -40,13 +40,15 @@ def tree() -> Tree:
 
 
 @pytest.fixture(scope="module")
-def guest(stage: RealServices, a: Running, b: Running, tree: Tree) -> Iterator[BackedUpBootVolume]:
+def guest(stage: RealSites, a: Running, b: Running, tree: Tree) -> Iterator[BackedUpBootVolume]:
     scene, cloud = make_scene(stage, a, b, "boot"), a.site.cloud
     volume_id = cloud.make_blank_volume(VOLUME, GUEST_BYTES // GIB)
     try:
         with tree.guest.open("rb") as file:
             pieces = enumerate(iter(partial(file.read, MIB), b""))
-            stage.rig.site("a").write_volume(volume_id, ((at * MIB, data) for at, data in pieces if data.strip(b"\0")))
+            stage.test_env.site("a").write_volume(
+                volume_id, ((at * MIB, data) for at, data in pieces if data.strip(b"\0"))
+            )
         cloud.connection.block_storage.set_volume_bootable_status(volume_id, True)
         scene.at_a.apply(backup(BACKUP, source={"volumeID": volume_id}))
         done = scene.at_a.wait_phase("volumebackup", BACKUP, "Completed", seconds=1200)
@@ -61,7 +63,7 @@ def require_booted(console: str) -> None:
 
 
 def test_the_restored_volume_boots(
-    guest: BackedUpBootVolume, stage: RealServices, b: Running, tree: Tree, tmp_path: Path
+    guest: BackedUpBootVolume, stage: RealSites, b: Running, tree: Tree, tmp_path: Path
 ) -> None:
     there, disk = guest.scene.at_b, tmp_path / "disk"
     there.apply(restore(VOLUME, backup_id=guest.backup_id))
@@ -69,7 +71,7 @@ def test_the_restored_volume_boots(
     try:
         assert b.site.cloud.volume(volume_id).is_bootable
         with disk.open("wb") as file:
-            file.writelines(volumes.blocks(stage.rig.site("b"), volume_id))
+            file.writelines(volumes.blocks(stage.test_env.site("b"), volume_id))
         subprocess.run(["cmp", disk, tree.guest], check=True)
         qemu = "qemu-system-x86_64 -m 1G -nic none -nographic -no-reboot"
         drive = '-drive "file=$PWD/disk,format=raw,if=virtio"'

@@ -22,7 +22,7 @@ from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
 from tests.e2e.test_copies import is_copied
 from tests.e2e.test_pods import DEPLOYMENT, HOOK, in_pod, pod
 from tests.e2e.test_policy import children, policy
-from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
+from tests.e2e.test_pvcs import STORAGE_CLASS, bound, gone_from_cinder, pvc_manifest
 from tests.e2e.test_stolen_keys import is_locked
 from tests.e2e.test_without_kubernetes import LocalShell
 from tests.environment import s3
@@ -40,7 +40,7 @@ from tests.fixtures.locked_bucket import PREFIX, LockedBucket
 from tests.fixtures.lying_cloud import LyingCloud
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, Refused, condition, phase_of, secret
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, RealServices, RealSite, backup, restore
+from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, RealSite, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -72,10 +72,10 @@ def chart_values(site: RealSite, image_name: str) -> Object:
 
 
 @pytest.fixture(scope="module")
-def site(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealSite]:
+def site(stage: RealSites, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealSite]:
     """Site A. Its cluster is emptied first, because Helm takes over no objects that kubectl has installed."""
     found, values = stage.site("a"), tmp_path_factory.mktemp("chart") / "values.json"
-    system, files = found.namespace(OPERATOR_NAMESPACE), ceph.client_files(stage.rig, "a")
+    system, files = found.namespace(OPERATOR_NAMESPACE), ceph.client_files(stage.test_env, "a")
     devices.empty_cluster(stage)
     with socket.create_server(("127.0.0.1", 0)) as silent_monitor, devices.nodes(stage):
         silent_conf = f"[global]\nmon_host = [v2:127.0.0.1:{silent_monitor.getsockname()[1]}]\n"
@@ -83,10 +83,10 @@ def site(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Itera
             system.body,
             STORAGE_CLASS,
             secret("ceph-main", files),
-            secret("ceph-other-pool", ceph.client_files(stage.rig, "b")),
+            secret("ceph-other-pool", ceph.client_files(stage.test_env, "b")),
             secret("ceph-silent", {"ceph.conf": silent_conf, "read.keyring": files["read.keyring"]}),
         )
-        values.write_text(json.dumps(chart_values(found, image.push(stage.rig))))
+        values.write_text(json.dumps(chart_values(found, image.push(stage.test_env))))
         install = f"helm install cinderbank deploy/chart --namespace {system.name} --values {values}"
         shell(install, ROOT, helm(), KUBECONFIG=str(system.kubeconfig))
         try:
@@ -102,7 +102,7 @@ def wait_for_operator(system: Namespace) -> None:
 
 def keep_log(site: RealSite) -> None:
     """Appends the log of the operator's Pod to the rig's log `operator-ceph`."""
-    with suppress(Refused), site.stage.rig.log("operator-ceph").open("a") as log:
+    with suppress(Refused), site.stage.test_env.log("operator-ceph").open("a") as log:
         log.write(site.namespace(OPERATOR_NAMESPACE).run("logs", DEPLOYMENT))
 
 
@@ -122,7 +122,7 @@ def without_operator(site: RealSite) -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def nothing_is_left(stage: RealServices) -> Iterator[None]:
+def nothing_is_left(stage: RealSites) -> Iterator[None]:
     cloud = stage.cloud("a")
     before = {*cloud.temporaries()}
     yield
@@ -175,12 +175,12 @@ def assert_restored(site: RealSite, status: Object, transport: str, sha256: str)
 
 def change_one_chunk(site: RealSite, volume_id: str, seed: int) -> None:
     offset, _ = next(CONTENT.pieces())
-    site.stage.rig.site(site.letter).write_volume(volume_id, [(offset, random.Random(seed).randbytes(64 << 10))])
+    site.stage.test_env.site(site.letter).write_volume(volume_id, [(offset, random.Random(seed).randbytes(64 << 10))])
 
 
 def add_locked_bank(site: RealSite, home: Namespace, name: str) -> None:
     """It is encrypted, and has its own bucket and S3 credentials with the least permissions."""
-    bucket = LockedBucket(s3.ready_store(site.stage.rig, s3.MINIO))
+    bucket = LockedBucket(s3.ready_store(site.stage.test_env, s3.MINIO))
     keys, place = bucket.keys(), {"endpoint": bucket.server.endpoint, "bucket": bucket.name}
     bank = site.bank(name, prefix=PREFIX, credentialsSecretRef={"name": name}, **place)
     bank["spec"] |= {
@@ -211,8 +211,8 @@ def run_policy(home: Namespace, trigger: str) -> Object:
     return done
 
 
-def test_a_policy_with_hooks_reads_only_the_changes_of_a_pvc(stage: RealServices, site: RealSite) -> None:
-    home, data = site.namespace("policy"), claim("data", "cinder")
+def test_a_policy_with_hooks_reads_only_the_changes_of_a_pvc(stage: RealSites, site: RealSite) -> None:
+    home, data = site.namespace("policy"), pvc_manifest("data", "cinder")
     data["metadata"]["labels"] = {"app": "data"}
     home.apply(home.body, secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml}))
     home.wait("serviceaccount", "default", bool, seconds=LIMIT_SECONDS)
@@ -299,11 +299,11 @@ class Foreign(NamedTuple):
 
 
 @pytest.fixture(scope="module")
-def foreign(stage: RealServices) -> Iterator[Foreign]:
+def foreign(stage: RealSites) -> Iterator[Foreign]:
     """A volume of another project in the same pool. Its snapshot has the tag of a running backup."""
     other = stage.cloud("a-gamma")
     cinder, found = other.connection.block_storage, other.make_blank_volume("foreign", CONTENT.size_gib)
-    stage.rig.site("a").write_volume(found, CONTENT.pieces())
+    stage.test_env.site("a").write_volume(found, CONTENT.pieces())
     snapshot = cinder.create_snapshot(volume_id=found, name="foreign", metadata={BACKUP_TAG: FORGED_IDS[0]})
     until(lambda: cinder.get_snapshot(snapshot.id).status == "available", LIMIT_SECONDS, "the foreign snapshot")
     yield Foreign(found, snapshot.id)
@@ -312,14 +312,14 @@ def foreign(stage: RealServices) -> Iterator[Foreign]:
     other.delete_volume(found)
 
 
-def assert_no_byte(stage: RealServices, home: Namespace, status: Object, reason: str) -> None:
+def assert_no_byte(stage: RealSites, home: Namespace, status: Object, reason: str) -> None:
     """No Job has started, and the bank has no data."""
     assert (status["outcome"]["reason"], status.get("transferAttempt", 0)) == (reason, 0), status["outcome"]
     [bank] = home.items("bank")
     assert [key for key in Bucket(stage.environment).keys(bank["spec"]["s3"]["prefix"]) if "chunks/" in key] == []
 
 
-def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign) -> None:
+def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: RealSites, site: RealSite, foreign: Foreign) -> None:
     home, source = furnished(site, "own-keystone"), {"volumeID": foreign.volume_id}
     with LyingCloud(*foreign) as cloud:
         home.secret("openstack", {"clouds.yaml": cloud.as_whole_cloud()})
@@ -332,7 +332,7 @@ def test_a_namespace_with_its_own_keystone_gets_no_byte(stage: RealServices, sit
     assert done["progress"]["bytesStored"] < MIB, "it has only the few bytes that its own Glance has sent"
 
 
-def test_a_namespace_with_its_own_cinder_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign) -> None:
+def test_a_namespace_with_its_own_cinder_gets_no_byte(stage: RealSites, site: RealSite, foreign: Foreign) -> None:
     home = furnished(site, "own-cinder")
     with LyingCloud(*foreign, site.cloud.connection.current_project_id) as cloud:
         home.secret("openstack", {"clouds.yaml": cloud.as_override(site.cloud.entry)})
@@ -353,7 +353,7 @@ def forged_statuses(foreign: Foreign) -> dict[str, Object]:
     }
 
 
-def test_an_edited_status_gets_no_byte(stage: RealServices, site: RealSite, foreign: Foreign, volume_id: str) -> None:
+def test_an_edited_status_gets_no_byte(stage: RealSites, site: RealSite, foreign: Foreign, volume_id: str) -> None:
     """The spec names the namespace's own volume, so a backup that ignored the status would end differently."""
     home = furnished(site, "edited")
     with LyingCloud(*foreign) as cloud:
@@ -369,7 +369,7 @@ def test_an_edited_status_gets_no_byte(stage: RealServices, site: RealSite, fore
             assert_no_byte(stage, home, history(home, "vbk", name, "Failed")[-1], reason)
 
 
-def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: RealServices, site: RealSite) -> None:
+def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: RealSites, site: RealSite) -> None:
     script = "cinderbank doctor --ceph -o json; test $? = 1"
     said = site.namespace(OPERATOR_NAMESPACE).run("exec", DEPLOYMENT, "--", "sh", "-c", script)
     findings = json.loads(said)["findings"]
@@ -382,11 +382,11 @@ def test_doctor_checks_the_keys_in_the_pod_of_the_operator(stage: RealServices, 
         "ceph auth get-or-create",
     ):
         assert text in said
-    keys = re.findall(r"key = (\S+)", "".join(ceph.client_files(stage.rig, "a").values()))
+    keys = re.findall(r"key = (\S+)", "".join(ceph.client_files(stage.test_env, "a").values()))
     assert [key in said for key in keys] == [False, False]
 
 
-def test_the_cli_without_a_cluster(stage: RealServices, gate: Gate, tmp_path: Path) -> None:
+def test_the_cli_without_a_cluster(stage: RealSites, gate: Gate, tmp_path: Path) -> None:
     sh, options = (
         LocalShell(tmp_path, stage, gate),
         f"--ceph-conf ceph.conf --ceph-pool {ceph.pool('a')} --ceph-keyring",
@@ -407,14 +407,14 @@ def test_the_cli_without_a_cluster(stage: RealServices, gate: Gate, tmp_path: Pa
     sh.a.cloud.delete_volume(sh.volume_id)
 
 
-def test_the_how_to_page(stage: RealServices, site: RealSite, volume_id: str, tmp_path: Path) -> None:
+def test_the_how_to_page(stage: RealSites, site: RealSite, volume_id: str, tmp_path: Path) -> None:
     """Only the pools and the cloud are replaced. This test is the last one, because it changes the chart's values."""
     system, (create_keys, configure) = site.namespace(OPERATOR_NAMESPACE), blocks("docs/ceph.md")
     [values] = map(yaml.safe_load, blocks("docs/ceph.md", "yaml"))
     values["ceph"]["clusters"][0] |= cluster_entry(site, "main", "team-a")
     (prepared(tmp_path, site) / "ceph-values.yaml").write_text(yaml.safe_dump(values))
     create_keys = create_keys.replace("=volumes", f"={ceph.pool('a')}").replace("=images", f"={ceph.image_pool('a')}")
-    shell(create_keys, tmp_path, CEPH_CONF=str(ceph.settings(stage.rig)))
+    shell(create_keys, tmp_path, CEPH_CONF=str(ceph.settings(stage.test_env)))
     system.run("delete", "secret", "ceph-main")
     assert "and cannot write" in shell(configure, tmp_path, helm(), system.kubectl, KUBECONFIG=str(system.kubeconfig))
 

@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank.mappings import deep_merge
 from tests.e2e.conftest import Running, SiteNamespaces
-from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
+from tests.e2e.test_pvcs import bound, driver, pvc_manifest  # noqa: F401  a fixture
 from tests.fixtures import runbook
 from tests.fixtures.cloud import MIB, until
 from tests.fixtures.cloudnative_pg import controller
@@ -45,7 +45,7 @@ STATEFUL_SET: Object = {
         },
         # Only the field manager shows that this label is not a controller's.
         "volumeClaimTemplates": [
-            deep_merge(claim("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})
+            deep_merge(pvc_manifest("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})
         ],
     },
 }
@@ -75,7 +75,7 @@ def test_the_controller_adopts_the_restored_database(
         contents = {}
         for name, volume_id in volumes(lost).items():
             until(lambda it=volume_id: a.site.cloud.volume(it).status == "available", LIMIT_SECONDS, name)
-            a.site.stage.rig.site("a").write_volume(volume_id, [(0, random.Random(name).randbytes(MIB))])
+            a.site.stage.test_env.site("a").write_volume(volume_id, [(0, random.Random(name).randbytes(MIB))])
             contents[name] = a.site.volume_sha256(volume_id)
         Person(a.site, lost, tmp_path / "at-a").runs("backup", *(f"--pvc={name}" for name in contents), "--wait")
 

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from tests.e2e.test_pods import in_pod, pod
-from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim
+from tests.e2e.test_pvcs import STORAGE_CLASS, bound, pvc_manifest
 from tests.environment import s3
 from tests.environment.openstack import ceph
 from tests.fixtures import runbook
@@ -37,7 +37,7 @@ WRITE = f"head -c 5M /dev/urandom > /data/table; sync -f /data; {READ}"
 @pytest.fixture
 def bucket(stage):
     """The manual's variables for a new bucket with Object Lock."""
-    server = s3.ready_store(stage.rig, s3.MINIO)
+    server = s3.ready_store(stage.test_env, s3.MINIO)
     keys = {"AWS_ACCESS_KEY_ID": server.keys.access_key, "AWS_SECRET_ACCESS_KEY": server.keys.secret_key}
     return {**keys, "S3_ENDPOINT": server.endpoint, "S3_BUCKET": LockedBucket(server).name, "S3_PREFIX": "production"}
 
@@ -48,7 +48,7 @@ def unique(*names):
 
 def deploy(site, *names):
     """Apply what a team has in Git: its namespace, the PVC `data`, and a StatefulSet with the Pod `db-0`."""
-    labels, template, pvc = {"app": "db"}, pod(site.stage, "data"), claim("data", "cinder")
+    labels, template, pvc = {"app": "db"}, pod(site.stage, "data"), pvc_manifest("data", "cinder")
     pvc["metadata"]["labels"] = labels
     metadata = {"labels": labels, "annotations": template["metadata"]["annotations"]}
     spec = {"selector": {"matchLabels": labels}, "template": {"metadata": metadata, "spec": template["spec"]}}
@@ -67,10 +67,10 @@ def volume_id(home, pvc):
 
 def create_pvc_with_data(site, home):
     """Create the namespace and the PVC `data` without a Pod, and return the ID of its volume."""
-    home.apply(STORAGE_CLASS, home.body, claim("data", "cinder"))
+    home.apply(STORAGE_CLASS, home.body, pvc_manifest("data", "cinder"))
     found = volume_id(home, "data")
     until(lambda: site.cloud.volume(found).status == "available", LIMIT_SECONDS, "the volume of the bound PVC")
-    site.stage.rig.site(site.letter).write_volume(found, [(MIB, os.urandom(5 * MIB))])
+    site.stage.test_env.site(site.letter).write_volume(found, [(MIB, os.urandom(5 * MIB))])
     return found
 
 
@@ -115,7 +115,7 @@ def test_a_team_backs_up_and_restores_with_kubectl(stage, bucket, tmp_path):
 def test_a_ceph_key_for_the_operators_namespace_serves_a_team(stage, bucket, tmp_path):
     site = stage.site("a")
     system = site.namespace(OPERATOR_NAMESPACE)
-    system.apply(system.body, secret("ceph-main", ceph.client_files(stage.rig, "a")))
+    system.apply(system.body, secret("ceph-main", ceph.client_files(stage.test_env, "a")))
     values = {"ceph": {"clusters": [cluster_entry(site, "main", system.name) | {"secretName": "ceph-main"}]}}
     done = back_up_and_restore_with_kubectl(site, bucket, tmp_path, values)
     assert [each.get("noCeph") or each["transport"] for each in done] == ["Ceph", "Ceph"]

@@ -34,7 +34,7 @@ def completed_backups(home, count):
     return names()
 
 
-def let_the_night_come(admin):
+def let_the_day_come(admin):
     """Moves the daily run to the next minute."""
     soon = datetime.now(UTC) + timedelta(seconds=75)
     policy = {"schedule": f"{soon.minute} {soon.hour} * * *", "jitter": None}
@@ -57,12 +57,12 @@ def drill(team, backup):
     team.runs("cinderbank wait restore/drill-db", code=1)
 
 
-def test_now_keeps_the_nights_backup_and_a_missing_chunk_ends_the_protection(stage, tmp_path):
+def test_now_keeps_the_days_backup_and_a_missing_chunk_ends_the_protection(stage, tmp_path):
     as_admin, as_team = blocks("README.md")[3:5]
     log_in, generate_key, init, *wait_and_show = as_admin.removeprefix(INSTALL).splitlines()
     site, names = stage.site("b"), unique("defaults")
     home = site.namespace(*names)
-    server = s3.ready_store(stage.rig, s3.MINIO)
+    server = s3.ready_store(stage.test_env, s3.MINIO)
     bucket = LockedBucket(server, has_lock=False)
     variables = {"AWS_ACCESS_KEY_ID": server.keys.access_key, "AWS_SECRET_ACCESS_KEY": server.keys.secret_key}
     variables |= {"S3_ENDPOINT": server.endpoint, "S3_BUCKET": bucket.name, "S3_PREFIX": "production"}
@@ -72,12 +72,12 @@ def test_now_keeps_the_nights_backup_and_a_missing_chunk_ends_the_protection(sta
         with_openrc(admin.folder)
         admin.runs("\n".join([log_in, generate_key, limited_to(init, names), *wait_and_show]))
 
-        let_the_night_come(admin)
-        *_, of_the_night = completed_backups(home, 2)
+        let_the_day_come(admin)
+        *_, of_the_day = completed_backups(home, 2)
         admin.runs(RUN_NOW)
         *_, newest = completed_backups(home, 3)
         home.wait("vbp", "cluster", lambda it: it["status"]["retention"]["kept"] == 3, seconds=LIMIT_SECONDS)
-        assert "deletionTimestamp" not in home.get("vbk", of_the_night)["metadata"]
+        assert "deletionTimestamp" not in home.get("vbk", of_the_day)["metadata"]
 
         delete_a_chunk(bucket)
         drill(team, newest)

@@ -8,7 +8,7 @@ import pytest
 from tests.e2e.test_cluster_bank import READ, WRITE, bucket, unique, wait_for_pvcs  # noqa: F401
 from tests.e2e.test_pods import in_pod, pod
 from tests.e2e.test_policy_rollback import XFS
-from tests.e2e.test_pvcs import bound, claim
+from tests.e2e.test_pvcs import bound, pvc_manifest
 from tests.fixtures import runbook
 from tests.fixtures.cluster_bank import CHECK, CREATE, administrator, limited_to
 from tests.fixtures.namespace import Refused
@@ -26,7 +26,7 @@ PVCS = ("config", "data")
 
 def manifest(name, request):
     """With xfs, because growing a mounted ext4 needs CAP_SYS_RESOURCE, which the nodes of the tests lack."""
-    pvc = claim(name, XFS["metadata"]["name"])
+    pvc = pvc_manifest(name, XFS["metadata"]["name"])
     pvc["spec"]["resources"]["requests"]["storage"] = request
     return pvc
 

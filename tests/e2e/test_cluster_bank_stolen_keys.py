@@ -77,9 +77,9 @@ def listed_ids(admin, bank):
 
 
 def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(stage, bucket, tmp_path):  # noqa: F811
-    apt.ensure(stage.rig, [package for program, package in PACKAGES.items() if not shutil.which(program)])
+    apt.ensure(stage.test_env, [package for program, package in PACKAGES.items() if not shutil.which(program)])
     site, names = stage.site("b"), unique("stolen")
-    home, server = site.namespace(*names), s3.ready_store(stage.rig, s3.MINIO)
+    home, server = site.namespace(*names), s3.ready_store(stage.test_env, s3.MINIO)
     new_bucket, old_offsite, new_offsite = (LockedBucket(server).name for _ in range(3))
     variables = bucket | {"SITE": "site-a", "NEW_BUCKET": new_bucket, "KEY_FILE": "bank.key"}
     with administrator(site, tmp_path / "admin", names, {}, **variables) as admin, ExitStack() as at_end:

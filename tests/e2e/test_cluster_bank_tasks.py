@@ -64,8 +64,8 @@ class ClusterBankInstallation:
 
 @pytest.fixture(scope="module")
 def installation(stage, shared_nodes, tmp_path_factory):
-    apt.ensure(stage.rig, [package for program, package in PACKAGES.items() if not shutil.which(program)])
-    site, server = stage.site("b"), s3.ready_store(stage.rig, s3.MINIO)
+    apt.ensure(stage.test_env, [package for program, package in PACKAGES.items() if not shutil.which(program)])
+    site, server = stage.site("b"), s3.ready_store(stage.test_env, s3.MINIO)
     names = dict(zip(ROLES, unique(*ROLES), strict=True))
     selected = list(names.values())
     offsite_bucket = LockedBucket(server).name

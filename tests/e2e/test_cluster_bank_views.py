@@ -27,7 +27,7 @@ def team(b: Running) -> Iterator[Namespace]:
     """A namespace whose PVC `data` has a ClusterBackupBank, but no policy yet."""
     site, home = b.site, b.namespace(f"team-{os.urandom(3).hex()}")
     home.create()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     volume_id = site.make_volume("orders", Content(size_gib=1, used_mib=2))
     try:
         with served_namespace(site, b.operator, home, volume_id):

@@ -16,7 +16,7 @@ import yaml
 from cinderbank.cli import main
 from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
-from tests.e2e.test_pvcs import bound, claim
+from tests.e2e.test_pvcs import bound, pvc_manifest
 from tests.fixtures.cloud import Content, until
 from tests.fixtures.docs import bank_variables, blocks, shell, with_openrc
 from tests.fixtures.operator_process import ROOT
@@ -191,7 +191,7 @@ def test_an_earlier_state_comes_back_at_the_other_site(here: Person, there: Pers
     here.inits()
     [first] = here.items("backup", NAME, "--wait")
     before = here.site.volume_sha256(volume_id)
-    here.site.stage.rig.site("a").write_volume(volume_id, [(0, b"ransom")])
+    here.site.stage.test_env.site("a").write_volume(volume_id, [(0, b"ransom")])
     [second] = here.items("backup", volume_id, "--wait")
 
     there.inits("--read-only", "--prefix", here.namespace.name)
@@ -207,8 +207,8 @@ def test_an_earlier_state_comes_back_at_the_other_site(here: Person, there: Pers
 
 
 @pytest.mark.nightly
-def test_a_claim_comes_back_after_a_canceled_backup_was_repeated(here: Person, there: Person, volume_id: str) -> None:
-    name, data = here.namespace.name, claim("data", "")
+def test_a_pvc_comes_back_after_a_canceled_backup_was_repeated(here: Person, there: Person, volume_id: str) -> None:
+    name, data = here.namespace.name, pvc_manifest("data", "")
     for person in (here, there):
         person.site.install_persistent_volumes()
         person.inits("--prefix", name)

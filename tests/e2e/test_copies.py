@@ -12,7 +12,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import Object, condition
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -41,7 +41,7 @@ class Banks:
 
 
 @pytest.fixture(scope="module")
-def banks(stage: RealServices, a: Running, b: Running) -> Iterator[Banks]:
+def banks(stage: RealSites, a: Running, b: Running) -> Iterator[Banks]:
     scene = make_scene(stage, a, b, "copies")
     bucket = f"first-{os.urandom(6).hex()}"
     first = a.site.bank("first", prefix="backups", bucket=bucket)

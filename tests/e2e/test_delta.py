@@ -54,7 +54,7 @@ class BackedUpVolume:
             write_client_files(site, folder)
             entry = cluster_entry(site, "main", home.name) | {"directory": str(folder)}
         settings = {"CINDERBANK_CEPH_CLUSTERS": json.dumps([entry])} if path == "Ceph" else devices.enable(site)
-        settings.setdefault("CINDERBANK_CSI_AUTH_URLS", stage.rig.site(site.letter).auth_url)
+        settings.setdefault("CINDERBANK_CSI_AUTH_URLS", stage.test_env.site(site.letter).auth_url)
         s3 = site.bank("main", prefix=home.name, endpoint=self.gate.url)["spec"]["s3"]
         site.furnish(home, prefix="", s3=s3, maintenance={"suspend": True}, encryption={"keySecretRef": {"name": "k"}})
         home.secret("k", {"key": encode_kek(KEK).decode()})
@@ -70,7 +70,7 @@ class BackedUpVolume:
 
     def write(self, *offsets, length=MIB):
         pieces = [(each, self.rng.randbytes(length)) for each in offsets]
-        self.site.stage.rig.site(self.site.letter).write_volume(self.volume_id, pieces)
+        self.site.stage.test_env.site(self.site.letter).write_volume(self.volume_id, pieces)
 
     def start(self, *options):
         [made] = self.person.items("restore", "backup/data", "--delta", "--yes", *options)

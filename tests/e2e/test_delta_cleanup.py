@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400), pytest.mark.alone,
 
 
 def in_ceph(site):
-    return ceph.pool_contents(site.stage.rig, ceph.pool(site.letter))
+    return ceph.pool_contents(site.stage.test_env, ceph.pool(site.letter))
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def data(stage, tmp_path):
     before = in_ceph(site)
     site.install()
     site.install_persistent_volumes()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     others = {each.id for each in cinder.volumes()}
     with ExitStack() as at_end:
         yield BackedUpVolume(stage, "Ceph", tmp_path, at_end)
@@ -62,7 +62,7 @@ def test_two_rollbacks_and_an_undo(data):
 
     site = data.site
     home = data.home
-    storage = site.stage.rig.site("a")
+    storage = site.stage.test_env.site("a")
     home.apply(STORAGE_CLASS)
     data.person.runs(
         "restore",
@@ -168,7 +168,7 @@ def test_without_kubernetes(sites, tmp_path, letter):  # noqa: F811
     old_id = site.make_volume("data", CONTENT)
     digest = site.volume_sha256(old_id)
     run("backup", old_id)
-    sites.rig.site(letter).write_volume(old_id, [(DATA_OFFSETS[0], b"damage"), (HOLE_OFFSET, b"damage")])
+    sites.test_env.site(letter).write_volume(old_id, [(DATA_OFFSETS[0], b"damage"), (HOLE_OFFSET, b"damage")])
     [status] = run("restore", old_id, "--delta", "--name=restored", "--yes")
     new = site.cloud.volume(status["volumeID"])
     assert (status["transport"], status["deltaFrom"], site.volume_sha256(new.id)) == ("Ceph", old_id, digest)

@@ -24,7 +24,7 @@ from tests.fixtures.cloud import Content
 from tests.fixtures.disk_images import FORMATS, head
 from tests.fixtures.gate import Gate, Hold
 from tests.fixtures.namespace import TERMINAL, Namespace, Object, condition, phase_of
-from tests.fixtures.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, RealServices, backup, restore
+from tests.fixtures.site import CREDENTIALS, GROUP, OPERATOR_NAMESPACE, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -33,12 +33,12 @@ CONTENT = Content(size_gib=1, used_mib=40)
 
 
 @pytest.fixture(scope="module")
-def a(stage: RealServices, nodes: None) -> Iterator[Running]:  # noqa: F811
+def a(stage: RealSites, nodes: None) -> Iterator[Running]:  # noqa: F811
     yield from running(stage, "a")
 
 
 @pytest.fixture(scope="module")
-def b(stage: RealServices, nodes: None) -> Iterator[Running]:  # noqa: F811
+def b(stage: RealSites, nodes: None) -> Iterator[Running]:  # noqa: F811
     yield from running(stage, "b")
 
 
@@ -125,12 +125,12 @@ def test_nothing_is_stored_of_a_volume_that_the_nfs_driver_unpacks(scene: SiteNa
     b.site.cloud.delete_volume(volume_id)
 
 
-def test_a_volume_of_another_project(stage: RealServices, scene: SiteNamespaces, a: Running) -> None:
+def test_a_volume_of_another_project(stage: RealSites, scene: SiteNamespaces, a: Running) -> None:
     other, here = stage.cloud("a-gamma"), scene.at_a
     clouds = {"openstack": other.entry, "nodes": a.site.cloud.entry}
     here.secret("openstack", {"clouds.yaml": yaml.safe_dump({"clouds": clouds})})
     source = {"volumeID": other.make_blank_volume("theirs", 1)}
-    stage.rig.site("a").write_volume(source["volumeID"], CONTENT.pieces())
+    stage.test_env.site("a").write_volume(source["volumeID"], CONTENT.pieces())
     refused = ended(here, backup("one", source=source, transport="Device"), "Failed")["outcome"]
     assert refused["reason"] == "NodesInOtherProject" and "nodesCloudName" in refused["message"]
     both: Any = {"cloudCredentialsRef": {**CREDENTIALS, "nodesCloudName": "nodes"}, "transport": "Device"}
@@ -142,7 +142,7 @@ def test_a_volume_of_another_project(stage: RealServices, scene: SiteNamespaces,
         other.delete_volume(each)
 
 
-def test_an_encrypted_volume(stage: RealServices, scene: SiteNamespaces, a: Running, b: Running) -> None:
+def test_an_encrypted_volume(stage: RealSites, scene: SiteNamespaces, a: Running, b: Running) -> None:
     up(only=("barbican",))
     volume_id, key = written_volume(a.site, stage)
     refused = ended(scene.at_a, backup("plain", source={"volumeID": volume_id}), "Failed")["outcome"]
@@ -158,7 +158,7 @@ def test_an_encrypted_volume(stage: RealServices, scene: SiteNamespaces, a: Runn
         restored = ended(scene.at_b, body)["volumeID"]
         new_key = Keys(b.site.cloud).payload_of(restored)
         assert new_key != key
-        with luks.container(stage.rig.site("b").volume_blocks(restored)) as path:
+        with luks.container(stage.test_env.site("b").volume_blocks(restored)) as path:
             luks.compare(path, new_key, PIECES)
         b.site.cloud.delete_volume(restored)
 
@@ -201,7 +201,10 @@ def test_a_standby_in_another_project(stage, scene, a):
     here.secret("openstack", {"clouds.yaml": yaml.safe_dump({"clouds": clouds})})
     volume_id, both = other.make_blank_volume("theirs", 1), {**CREDENTIALS, "nodesCloudName": "nodes"}
     taken = through_a_standby(
-        here, volume_id, lambda: stage.rig.site("a").write_volume(volume_id, CONTENT.pieces()), cloudCredentialsRef=both
+        here,
+        volume_id,
+        lambda: stage.test_env.site("a").write_volume(volume_id, CONTENT.pieces()),
+        cloudCredentialsRef=both,
     )
     assert (other.volume(taken).name, other.temporaries()) == ("theirs", [])
     assert a.site.volume_sha256(taken) == a.site.volume_sha256(volume_id)
@@ -212,7 +215,7 @@ def test_a_standby_in_another_project(stage, scene, a):
 def test_a_standby_of_an_encrypted_volume(stage, scene, a, b):
     up(only=("barbican",))
     encrypted_bank(scene, a, b)
-    volume_id, site = a.site.cloud.make_blank_volume("secret", 1, volume_type="luks"), stage.rig.site("a")
+    volume_id, site = a.site.cloud.make_blank_volume("secret", 1, volume_type="luks"), stage.test_env.site("a")
 
     def write():
         with luks.container(site.volume_blocks(volume_id)) as path:
@@ -326,7 +329,7 @@ def test_auto_continues_through_glance(
     assert_same(a, source["volumeID"], a, restored, "Qcow2")
 
 
-def test_a_project_without_nova(stage: RealServices, scene: SiteNamespaces, a: Running, source: Any) -> None:
+def test_a_project_without_nova(stage: RealSites, scene: SiteNamespaces, a: Running, source: Any) -> None:
     keystone = stage.cloud("a-admin").connection.identity
     [compute] = keystone.services(type="compute")
     keystone.update_service(compute, is_enabled=False)

@@ -17,7 +17,7 @@ from tests.fixtures import runbook
 from tests.fixtures.cloud import Content
 from tests.fixtures.docs import bank_variables, cli_program, prepared, shell
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import RealServices, backup
+from tests.fixtures.site import RealSites, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
@@ -34,7 +34,7 @@ class Lost:
 
 
 @pytest.fixture
-def lost(stage: RealServices, a: Running, b: Running, scene: SiteNamespaces) -> Iterator[Lost]:
+def lost(stage: RealSites, a: Running, b: Running, scene: SiteNamespaces) -> Iterator[Lost]:
     """Volumes with a backup each; then nothing of site A answers any more.
 
     Site B has a volume of its own in the same bank, which did not burn.
@@ -52,7 +52,7 @@ def lost(stage: RealServices, a: Running, b: Running, scene: SiteNamespaces) -> 
     scene.at_b.wait_phase("vbk", "of-b", "Completed", seconds=900)
     contents = {each: a.site.volume_sha256(each) for each in ids}
     a.operator.kill()
-    supervisor = stage.rig.supervisor
+    supervisor = stage.test_env.supervisor
     for name in supervisor.recorded():
         if name.startswith(OF_SITE_A):
             supervisor.kill(name)
@@ -65,7 +65,7 @@ def lost(stage: RealServices, a: Running, b: Running, scene: SiteNamespaces) -> 
 
 
 def test_the_runbook_as_written(
-    stage: RealServices, b: Running, scene: SiteNamespaces, lost: Lost, tmp_path: Path
+    stage: RealSites, b: Running, scene: SiteNamespaces, lost: Lost, tmp_path: Path
 ) -> None:
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")

@@ -11,7 +11,7 @@ from cinderbank.runs.intents import drill_image_name, drill_volume_name
 from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import GIB, Cloud, Content, until
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
-from tests.fixtures.site import CREDENTIALS, RealServices, restore
+from tests.fixtures.site import CREDENTIALS, RealSites, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -49,7 +49,7 @@ def policy(volume_id: str) -> Object:
 
 
 @pytest.fixture(scope="module")
-def banked(stage: RealServices, a: Running, b: Running) -> Iterator[DrillSource]:
+def banked(stage: RealSites, a: Running, b: Running) -> Iterator[DrillSource]:
     scene = make_scene(stage, a, b, "drill")
     volume_id = a.site.make_volume("drilled", Content(size_gib=1, used_mib=32, seed=81))
     home = scene.at_a
@@ -76,7 +76,7 @@ def test_a_backup_of_a_policy_is_drilled_and_verified(banked: DrillSource, a: Ru
 
 
 @pytest.mark.nightly
-def test_one_changed_byte_of_the_scratch_volume_is_found(banked: DrillSource, stage: RealServices, a: Running) -> None:
+def test_one_changed_byte_of_the_scratch_volume_is_found(banked: DrillSource, stage: RealSites, a: Running) -> None:
     """Changed past Cinder, while the operator is dead: between the restore and the reading back."""
     home, backup_id = banked.home, banked.backup["status"]["backupID"]
     for number in count(1):
@@ -87,7 +87,7 @@ def test_one_changed_byte_of_the_scratch_volume_is_found(banked: DrillSource, st
         if (volume_id := caught(a, uid)) is not None:
             break
         home.wait_phase("vrs", name, "Completed", seconds=900)
-    stage.rig.site("a").write_volume(volume_id, [(AT, b"!")])
+    stage.test_env.site("a").write_volume(volume_id, [(AT, b"!")])
     a.operator.start()
 
     drill = home.wait_phase("vrs", name, "Failed", seconds=900)

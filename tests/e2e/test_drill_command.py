@@ -35,7 +35,7 @@ def test_all_pvcs_are_reported_and_a_missing_chunk_or_backup_fails(stage, tmp_pa
     log_in, generate_key, init, *wait_and_show = blocks("README.md")[3].removeprefix(INSTALL).splitlines()
     site = stage.site("b")
     good, damaged, new = names = unique("good", "damaged", "new")
-    server = s3.ready_store(stage.rig, s3.MINIO)
+    server = s3.ready_store(stage.test_env, s3.MINIO)
     bucket = LockedBucket(server, has_lock=False)
     variables = {"AWS_ACCESS_KEY_ID": server.keys.access_key, "AWS_SECRET_ACCESS_KEY": server.keys.secret_key}
     variables |= {"S3_ENDPOINT": server.endpoint, "S3_BUCKET": bucket.name, "S3_PREFIX": "production"}

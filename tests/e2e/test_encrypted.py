@@ -11,14 +11,14 @@ from tests.e2e.test_refusals import nothing_is_left, stalled
 from tests.environment.up import up
 from tests.fixtures import luks
 from tests.fixtures.cloud import Cloud, until
-from tests.fixtures.site import RealServices, RealSite, backup, restore
+from tests.fixtures.site import RealSite, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 PIECES = luks.Pieces({0: 0xA5, 5 << 20: 0x3C, 700 << 20: 0x5A, 1023 << 20: 0x77})
 
 
 @pytest.fixture(scope="module", autouse=True)
-def barbican(stage: RealServices, a: Running, b: Running) -> None:
+def barbican(stage: RealSites, a: Running, b: Running) -> None:
     up(only=("barbican",))
 
 
@@ -53,17 +53,17 @@ def encrypted_bank(scene: SiteNamespaces, a: Running, b: Running) -> None:
         namespace.apply(bank)
 
 
-def written_volume(site: RealSite, stage: RealServices) -> tuple[str, bytes]:
+def written_volume(site: RealSite, stage: RealSites) -> tuple[str, bytes]:
     """A blank encrypted volume with PIECES in it, and its key."""
     volume_id = site.cloud.make_blank_volume("secret", 1, volume_type="luks")
     payload = Keys(site.cloud).payload_of(volume_id)
-    held = stage.rig.site(site.letter)
+    held = stage.test_env.site(site.letter)
     with luks.container(held.volume_blocks(volume_id)) as path:
         held.write_volume(volume_id, luks.write(path, payload, PIECES).items())
     return volume_id, payload
 
 
-def test_the_key_comes_back_at_another_site(scene: SiteNamespaces, a: Running, b: Running, stage: RealServices) -> None:
+def test_the_key_comes_back_at_another_site(scene: SiteNamespaces, a: Running, b: Running, stage: RealSites) -> None:
     encrypted_bank(scene, a, b)
     at_a, at_b = Keys(a.site.cloud), Keys(b.site.cloud)
     before_a, before_b = at_a.ids(), at_b.ids()
@@ -92,7 +92,7 @@ def test_the_key_comes_back_at_another_site(scene: SiteNamespaces, a: Running, b
     assert b.site.cloud.temporaries() == []
 
     assert at_b.payload_of(restored) == payload
-    with luks.container(stage.rig.site("b").volume_blocks(restored)) as path:
+    with luks.container(stage.test_env.site("b").volume_blocks(restored)) as path:
         luks.compare(path, at_b.payload_of(restored), PIECES)
         with pytest.raises(luks.NotThatContent):
             luks.compare(path, payload, luks.Pieces({5 << 20: 0x3D}))

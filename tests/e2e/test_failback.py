@@ -13,7 +13,7 @@ from tests.fixtures.docs import bank_variables, blocks, cli_program, shell
 from tests.fixtures.namespace import Object, condition
 from tests.fixtures.person import Person
 from tests.fixtures.shop import Shop
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
 STOP_TARGET, CREATE_STANDBY, PLAN, STOP_SOURCE, MOVE, START_TARGET, REVERSE_STANDBY = blocks("docs/failback.md")
@@ -54,7 +54,7 @@ def kubeconfig_of(**people: Person) -> str:
     return json.dumps(merged)
 
 
-def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: RealServices, tmp_path: Path) -> None:
+def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: RealSites, tmp_path: Path) -> None:
     a, b, name = stage.site("a"), stage.site("b"), f"failback-{os.urandom(3).hex()}"
     with serving(a, name) as running_a, serving(b, name):
         first, second = (Shop(site, site.namespace(name)) for site in (a, b))
@@ -101,7 +101,7 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: RealServices, t
         write(second, 4)
         first.expect_run()
         follow(STOP_SOURCE)
-        follow(forced_move(refusal, name, first.claims))
+        follow(forced_move(refusal, name, first.pvcs))
         follow(START_TARGET)
         # These operators have only Glance, so there is no standby, and the move cannot use clones.
         for status in restore_statuses(first).values():

@@ -77,7 +77,7 @@ def back_up(shop, trigger):
     """Completes a run, and returns the snapshot time of each PVC."""
     shop.start_run(trigger)
     shop.wait_until_protected()
-    return [*map(shop.snapshot_time, shop.claims)]
+    return [*map(shop.snapshot_time, shop.pvcs)]
 
 
 def digests_of_volumes(shop):
@@ -115,7 +115,7 @@ def fail_back(shops, number, *, with_standby):  # noqa: F811
     wait_for_backups(first.home)
     refusal = shops.follow(PLAN, code=1)  # the interrupted run has data that B never got
     shops.follow(STOP_SOURCE)
-    shops.follow(forced_move(refusal, first.home.name, first.claims))
+    shops.follow(forced_move(refusal, first.home.name, first.pvcs))
     assert {*first.volumes().values()} <= wait_for_backups(first.home)
     if with_standby:
         assert first.volumes() == ready

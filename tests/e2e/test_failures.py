@@ -14,7 +14,7 @@ from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import condition
 from tests.fixtures.person import Person
-from tests.fixtures.site import RealServices, restore
+from tests.fixtures.site import RealSites, restore
 
 pytestmark = pytest.mark.nightly
 SECONDS = 900
@@ -77,7 +77,7 @@ def test_two_volumes_have_the_name(user: Reader, volume: str) -> None:
     user.site.cloud.delete_volume(twin)
 
 
-def test_the_volume_is_in_error(user: Reader, volume: str, stage: RealServices) -> None:
+def test_the_volume_is_in_error(user: Reader, volume: str, stage: RealSites) -> None:
     def set_state(state: str) -> None:
         admin = stage.cloud("a-admin").connection.block_storage
         admin.post(f"/volumes/{volume}/action", json={"os-reset_status": {"status": state}}).raise_for_status()
@@ -100,7 +100,7 @@ def test_keystone_refuses_the_credentials(user: Reader, volume: str) -> None:
     user.follows("wait")
 
 
-def test_the_quota_is_used_up(user: Reader, volume: str, stage: RealServices) -> None:
+def test_the_quota_is_used_up(user: Reader, volume: str, stage: RealSites) -> None:
     with quota(stage, "a", user.site.cloud.connection.current_project_id, snapshots=0):
         assert re.search("PROBLEM +quota .* 0 snapshots", user.inits())
         user.reads(user.runs("backup", volume), "QuotaTooSmall", "snapshots", "Free or raise the quota.")
@@ -116,7 +116,7 @@ def test_the_store_refuses_the_keys(user: Reader, volume: str) -> None:
     user.follows("wait")
 
 
-def test_the_store_does_not_answer(user: Reader, volume: str, stage: RealServices) -> None:
+def test_the_store_does_not_answer(user: Reader, volume: str, stage: RealSites) -> None:
     user.inits("--endpoint", "http://127.0.0.1:9", code=1)
     user.reads(user.runs("backup", volume), "BankUnavailable", "The S3 server does not answer", "127.0.0.1:9")
     user.follows("init", stage.environment["S3_ENDPOINT"])
@@ -145,7 +145,7 @@ def test_the_volume_type_does_not_exist(user: Reader, volume: str) -> None:
     user.take_restored()
 
 
-def test_the_store_has_lost_a_chunk(user: Reader, volume: str, stage: RealServices) -> None:
+def test_the_store_has_lost_a_chunk(user: Reader, volume: str, stage: RealSites) -> None:
     user.inits()
     backup_id, bucket, prefix = user.backs_up(volume), Bucket(stage.environment), user.namespace.name
     chunk = next(key for key in bucket.keys(prefix) if "/chunks/" in key)

@@ -12,7 +12,7 @@ import yaml
 from cinderbank.api.suspension import annotated_site
 from cinderbank.mappings import deep_merge
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, unique, wait_for_pvcs
-from tests.e2e.test_pvcs import STORAGE_CLASS, claim
+from tests.e2e.test_pvcs import STORAGE_CLASS, pvc_manifest
 from tests.e2e.without_nodes import (
     LABELS,
     STATEFUL_SET,
@@ -36,7 +36,7 @@ pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 [KUSTOMIZATIONS] = [each for each in blocks("docs/gitops.md", "yaml") if "dependsOn" in each]
 COMPONENT = {"spec": yaml.safe_load(HEALTH_CHECKS.read_text())["spec"]}
 KEY = base64.b64encode(os.urandom(32)).decode()
-APPLICATION = [STATEFUL_SET, deep_merge(claim("data", "cinder"), {"metadata": {"labels": LABELS}})]
+APPLICATION = [STATEFUL_SET, deep_merge(pvc_manifest("data", "cinder"), {"metadata": {"labels": LABELS}})]
 PVCS = ("data", "table-db-0")
 BACKUP = {
     "apiVersion": GROUP,
@@ -112,7 +112,7 @@ def check_no_drift(at):
     """Flux logs what its server-side dry run has found for each object."""
     at.flux.sync()
     actions = {}
-    for line in at.site.stage.rig.log(f"kustomize-controller-{at.site.letter}").read_text().splitlines():
+    for line in at.site.stage.test_env.log(f"kustomize-controller-{at.site.letter}").read_text().splitlines():
         if at.flux.revision in line and "server-side apply completed" in line:
             actions |= json.loads(line)["output"]
     assert {"ClusterBackupBank/cluster", f"VolumeBackupPolicy/{at.home.name}/db"} <= actions.keys()

@@ -15,7 +15,7 @@ from tests.fixtures.cloud import until
 from tests.fixtures.databases import Database, allow_hooks, database, sample_hooks
 from tests.fixtures.devices import nodes
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
-from tests.fixtures.site import OPERATOR_NAMESPACE, RealServices, backup
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSites, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 
@@ -30,7 +30,7 @@ PAUSE = {
 
 
 @pytest.fixture(scope="module")
-def volumes(stage: RealServices, a: Running) -> Iterator[list[str]]:
+def volumes(stage: RealSites, a: Running) -> Iterator[list[str]]:
     a.site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
     found = [a.site.cloud.make_blank_volume(f"hooks-{number}", 1) for number in range(3)]
     with nodes(stage):
@@ -83,13 +83,13 @@ def failure(home: Namespace, name: str) -> str:
 
 
 def test_postgresql_under_load_and_an_operator_that_is_killed_in_the_freeze(
-    stage: RealServices, a: Running, home: Namespace, volumes: list[str], disk: Path
+    stage: RealSites, a: Running, home: Namespace, volumes: list[str], disk: Path
 ) -> None:
     allow_hooks(home)
     run = policy(volumes[0], "now")
     run["spec"]["selector"]["volumeIDs"] = volumes
     run["spec"]["template"]["spec"]["hooks"] = [*sample_hooks("postgresql", "fsfreeze", maxFreeze="10m"), PAUSE]
-    with database(stage.rig, home, "postgresql", disk) as db:
+    with database(stage.test_env, home, "postgresql", disk) as db:
         with db.load():
             home.apply(run)
             wait_until_paused(db)
@@ -104,14 +104,14 @@ def test_postgresql_under_load_and_an_operator_that_is_killed_in_the_freeze(
             assert [condition(done, each)["status"] for each in ("Together", "Consistent")] == ["True", "True"]
             print(name, done["status"]["snapshotTime"])
         assert len(children(home)) == len(volumes)
-    with database(stage.rig, home, "postgresql", copy) as db:
+    with database(stage.test_env, home, "postgresql", copy) as db:
         assert db.rows()[:committed] == [*range(1, committed + 1)]
 
 
 def test_the_pod_thaws_without_the_operator(
-    stage: RealServices, a: Running, home: Namespace, volumes: list[str], disk: Path
+    stage: RealSites, a: Running, home: Namespace, volumes: list[str], disk: Path
 ) -> None:
-    with database(stage.rig, home, "postgresql", disk) as db:
+    with database(stage.test_env, home, "postgresql", disk) as db:
         start(home, "no-right", volumes[0], *sample_hooks("fsfreeze"))
         assert failure(home, "no-right").startswith("HookNotAllowed")
         allow_hooks(home)
@@ -131,11 +131,11 @@ def test_the_pod_thaws_without_the_operator(
 
 @pytest.mark.parametrize("kind", ["mysql", "mariadb"])
 def test_a_database_holds_its_lock(
-    stage: RealServices, home: Namespace, volumes: list[str], disk: Path, kind: str
+    stage: RealSites, home: Namespace, volumes: list[str], disk: Path, kind: str
 ) -> None:
     allow_hooks(home)
     write = "SET lock_wait_timeout = 1; INSERT INTO orders VALUES (1)"
-    with database(stage.rig, home, kind, disk) as db:
+    with database(stage.test_env, home, kind, disk) as db:
         add_crashing_replica(home)
         start(home, "locked", volumes[0], *sample_hooks(f"{kind}-quiet", kind), PAUSE)
         until(lambda: "Pod replica" in condition(home.get("vbk", "locked"), "Ready")["message"], 300, "the check")

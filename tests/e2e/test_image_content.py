@@ -14,7 +14,7 @@ from tests.e2e.test_refusals import stored
 from tests.fixtures.cloud import Content
 from tests.fixtures.disk_images import FORMATS, QEMU_FORMATS, head
 from tests.fixtures.namespace import Namespace, condition
-from tests.fixtures.site import RealServices, RealSite, backup, restore
+from tests.fixtures.site import RealSite, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.nightly]
 
@@ -46,7 +46,7 @@ class Volumes:
     ids: dict[str, str]
 
 
-def _volumes(stage: RealServices, a: Running, b: Running, letter: str) -> Iterator[Volumes]:
+def _volumes(stage: RealSites, a: Running, b: Running, letter: str) -> Iterator[Volumes]:
     scene = make_scene(stage, a, b, f"image-content-{letter}")
     site, here = (a.site, scene.at_a) if letter == "a" else (b.site, scene.at_b)
     contents = {name: Content(size_gib=1, used_mib=0, head=head(name)) for name in FORMATS}
@@ -59,12 +59,12 @@ def _volumes(stage: RealServices, a: Running, b: Running, letter: str) -> Iterat
 
 
 @pytest.fixture(scope="module")
-def at_a(stage: RealServices, a: Running, b: Running) -> Iterator[Volumes]:
+def at_a(stage: RealSites, a: Running, b: Running) -> Iterator[Volumes]:
     yield from _volumes(stage, a, b, "a")
 
 
 @pytest.fixture(scope="module")
-def at_b(stage: RealServices, a: Running, b: Running) -> Iterator[Volumes]:
+def at_b(stage: RealSites, a: Running, b: Running) -> Iterator[Volumes]:
     yield from _volumes(stage, a, b, "b")
 
 

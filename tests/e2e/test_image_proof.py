@@ -19,7 +19,7 @@ class Volume:
         self.id = site.make_volume("proven", content)
 
     def write(self, data):
-        self.site.stage.rig.site(self.site.letter).write_volume(self.id, [(0, data)])
+        self.site.stage.test_env.site(self.site.letter).write_volume(self.id, [(0, data)])
 
     def back_up(self, name, phase="Completed"):
         self.here.apply(backup(name, source={"volumeID": self.id}, retryLimit=0))

@@ -8,13 +8,13 @@ from tests.e2e.conftest import Running, SiteNamespaces
 from tests.environment.openstack.images_on_ceph import images_on_ceph, parent_of
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import condition
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 
 
-def test_an_image_goes_as_soon_as_ceph_lets_it(scene: SiteNamespaces, a: Running, stage: RealServices) -> None:
-    cloud, site, here = a.site.cloud, stage.rig.site("a"), scene.at_a
+def test_an_image_goes_as_soon_as_ceph_lets_it(scene: SiteNamespaces, a: Running, stage: RealSites) -> None:
+    cloud, site, here = a.site.cloud, stage.test_env.site("a"), scene.at_a
     volume_id = a.site.make_volume("on-ceph", Content(size_gib=1, used_mib=16, seed=41))
     sha256 = site.volume_sha256(volume_id)
 

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.config import installed_version
 from cinderbank.jobs.job import TRANSFER as TRANSFER_JOB
 from cinderbank.kube.jobs import KIND_LABEL
-from tests.e2e.test_pvcs import bound, claim
+from tests.e2e.test_pvcs import bound, pvc_manifest
 from tests.environment import node
 from tests.environment.helm import helm
 from tests.environment.up import up
@@ -21,7 +21,7 @@ from tests.fixtures.docs import bank_variables, blocks, cli_program, prepared, s
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.namespace import Namespace, Object, condition
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import OPERATOR_NAMESPACE, RealServices, RealSite, backup, restore
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -35,21 +35,21 @@ STORED_BEFORE = 20
 
 
 @pytest.fixture(scope="module")
-def image(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+def image(stage: RealSites, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The repository to which the image was pushed."""
     up(only=("node", "helm"))
-    registry = node.registry(stage.rig)
+    registry = node.registry(stage.test_env)
     home = tmp_path_factory.mktemp("home")
     settings = home / ".config" / "containers" / "registries.conf"
     settings.parent.mkdir(parents=True)
     settings.write_text(f'[[registry]]\nlocation = "{registry}"\ninsecure = true\n')
-    shell(PUSH, ROOT, IMAGE=f"{registry}/cinderbank", HOME=str(home), XDG_CACHE_HOME=str(stage.rig.cache.parent))
+    shell(PUSH, ROOT, IMAGE=f"{registry}/cinderbank", HOME=str(home), XDG_CACHE_HOME=str(stage.test_env.cache.parent))
     yield f"{registry}/cinderbank"
-    node.remove(stage.rig)
+    node.remove(stage.test_env)
 
 
 @pytest.fixture(scope="module")
-def volume_id(stage: RealServices) -> Iterator[str]:
+def volume_id(stage: RealSites) -> Iterator[str]:
     site = stage.site("a")
     found = site.make_volume("in-cluster", CONTENT)
     yield found
@@ -60,7 +60,7 @@ class NewUser:
     """Has an empty cluster, a volume, and a folder with the credentials and the edited samples."""
 
     def __init__(self, site: RealSite, folder: Path, image: str, volume_id: str) -> None:
-        node.remove(site.stage.rig)
+        node.remove(site.stage.test_env)
         up(only=("node",))
         self.site, self.image, self.volume_id = site, image, volume_id
         self.system, self.own = site.namespace(OPERATOR_NAMESPACE), site.namespace("default")
@@ -127,7 +127,7 @@ def only_name(home: Namespace, kind: str) -> str:
     return str(name)
 
 
-def test_the_readme(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_readme(stage: RealSites, tmp_path: Path, image: str, volume_id: str) -> None:
     """test_installed.py runs the first two blocks, which install the CLI, and test_cluster_bank.py those for PVCs."""
     push, _cluster_bank, _team, *quick_start = blocks("README.md")[2:]
     assert push == PUSH  # the fixture `image` has run it
@@ -145,7 +145,7 @@ def test_the_readme(stage: RealServices, tmp_path: Path, image: str, volume_id: 
     assert user.own.get("vbk", name) is not None
 
 
-def test_the_tutorial(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_tutorial(stage: RealSites, tmp_path: Path, image: str, volume_id: str) -> None:
     """Site B has no node: test_commands.py runs its block."""
     command, push, *steps, _, deletion = blocks("docs/tutorial.md")
     assert push == PUSH  # the fixture `image` has run it
@@ -164,7 +164,7 @@ def test_the_tutorial(stage: RealServices, tmp_path: Path, image: str, volume_id
     user.site.cloud.delete_volume(restored)
 
 
-def test_getting_started(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_getting_started(stage: RealSites, tmp_path: Path, image: str, volume_id: str) -> None:
     user = NewUser(stage.site("a"), tmp_path, image, volume_id)
     user.runs(WITH_KUBECTL, READY, SECRETS, BANK, BACKUP, POLICY)
     user.runs(RESTORE, BACKUP_ID=user.completed("vbk", "db")["backupID"])
@@ -190,9 +190,9 @@ def back_up_a_pvc(user: NewUser, pvc: Object) -> None:
     home.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS)
 
 
-def test_the_runbook(stage: RealServices, tmp_path: Path, image: str, volume_id: str) -> None:
+def test_the_runbook(stage: RealSites, tmp_path: Path, image: str, volume_id: str) -> None:
     """An empty cluster replaces the lost one. test_disaster.py runs the block for sites without PVCs, in another cloud."""
-    pvc = claim("data", storage_class="")
+    pvc = pvc_manifest("data", storage_class="")
     pvc["metadata"]["labels"] = {"app": "db"}
     lost = NewUser(stage.site("a"), tmp_path / "lost", image, volume_id)
     back_up_a_pvc(lost, pvc)
@@ -203,7 +203,7 @@ def test_the_runbook(stage: RealServices, tmp_path: Path, image: str, volume_id:
         "NAMESPACE": home.name,
         "SITE": "site-a",
         "SITE_B": "site-b",
-        "KEYSTONE_URL": stage.rig.site("a").auth_url,
+        "KEYSTONE_URL": stage.test_env.site("a").auth_url,
     }
     user.runs(runbook.INSTALL, runbook.OPEN_BANK, runbook.RESTORE_PVCS, **variables)
     user.assert_runs_own_image()
@@ -219,7 +219,7 @@ def test_the_runbook(stage: RealServices, tmp_path: Path, image: str, volume_id:
 
 
 @pytest.fixture(scope="module")
-def user(stage: RealServices, tmp_path_factory: pytest.TempPathFactory, image: str, volume_id: str) -> NewUser:
+def user(stage: RealSites, tmp_path_factory: pytest.TempPathFactory, image: str, volume_id: str) -> NewUser:
     """With two replicas of the operator."""
     found = NewUser(stage.site("a"), tmp_path_factory.mktemp("user"), image, volume_id)
     found.runs(WITH_HELM, READY, SECRETS)
@@ -244,11 +244,11 @@ def delete_operator_pod(user: NewUser) -> None:
 
 
 def kill_kubelet(user: NewUser) -> None:
-    node.kill_daemon(user.site.stage.rig, "kubelet")
+    node.kill_daemon(user.site.stage.test_env, "kubelet")
 
 
 def kill_containerd(user: NewUser) -> None:
-    node.kill_daemon(user.site.stage.rig, "containerd")
+    node.kill_daemon(user.site.stage.test_env, "containerd")
 
 
 def kill_job(user: NewUser) -> None:
@@ -268,7 +268,7 @@ def drain(user: NewUser) -> None:
 
 def lose_the_node(user: NewUser) -> None:
     """kill -9 of kubelet and containerd, and of every container with them; then the node boots."""
-    user.site.stage.rig.supervisor.kill(f"{user.site.cluster.name}.{node.NAME}")
+    user.site.stage.test_env.supervisor.kill(f"{user.site.cluster.name}.{node.NAME}")
     up(only=("node",))
 
 

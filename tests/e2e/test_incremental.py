@@ -8,12 +8,12 @@ from tests.e2e.conftest import Running, SiteNamespaces
 from tests.environment.openstack.volumes import nfs_file
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.namespace import GROUP, condition
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = pytest.mark.timeout(2400)
 
 
-def test_second_backup_of_a_volume(scene: SiteNamespaces, a: Running, b: Running, stage: RealServices) -> None:
+def test_second_backup_of_a_volume(scene: SiteNamespaces, a: Running, b: Running, stage: RealSites) -> None:
     """At site b, whose NFS files can be written as a server would."""
     content = Content(size_gib=1, used_mib=32, seed=11)
     volume_id = b.site.make_volume("grows", content)
@@ -21,7 +21,7 @@ def test_second_backup_of_a_volume(scene: SiteNamespaces, a: Running, b: Running
     scene.at_b.apply(backup("first", source={"volumeID": volume_id}, deletionPolicy="Delete"))
     first = scene.at_b.wait_phase("vbk", "first", "Completed", seconds=900)["status"]
 
-    with open(nfs_file(stage.rig.site("b"), volume_id), "r+b") as disk:
+    with open(nfs_file(stage.test_env.site("b"), volume_id), "r+b") as disk:
         disk.seek(512 * MIB)
         disk.write(os.urandom(MIB))
         for offset, _ in content.pieces():

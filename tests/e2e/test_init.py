@@ -22,7 +22,7 @@ class Employee:
     """A new user of the person's project, with a password in the person's clouds.yaml."""
 
     def __init__(self, person):
-        self.person, self.admin = person, person.site.stage.rig.site(person.site.letter).admin
+        self.person, self.admin = person, person.site.stage.test_env.site(person.site.letter).admin
         self.password, self.project_id = os.urandom(8).hex(), person.site.cloud.connection.current_project_id
         user = {"name": f"employee-{os.urandom(4).hex()}", "password": self.password, "domain_id": "default"}
         self.id = self.admin.identity("POST", "/users", {"user": user})["user"]["id"]
@@ -91,7 +91,7 @@ def test_a_refusal_of_keystone_names_the_option(here, employee):  # noqa: F811
     trust |= {"impersonation": False, "roles": [{"name": "member"}]}
     name = employee.admin.identity("GET", f"/users/{employee.id}")["user"]["name"]
     project = employee.admin.identity("GET", f"/projects/{employee.project_id}")["project"]["name"]
-    own = RestClient(here.site.stage.rig.site(here.site.letter).auth_url, name, employee.password, project)
+    own = RestClient(here.site.stage.test_env.site(here.site.letter).auth_url, name, employee.password, project)
     employee.logs_in(trust_id=own.identity("POST", "/OS-TRUST/trusts", {"trust": trust})["trust"]["id"])
     here.inits(code=66)
     assert "--store-password" in here.stderr and not employee.stored() and not employee.credentials()
@@ -100,7 +100,7 @@ def test_a_refusal_of_keystone_names_the_option(here, employee):  # noqa: F811
 
 
 def test_a_second_site_takes_the_lock_of_the_bank(here, stage, tmp_path):  # noqa: F811
-    server = s3.ready_store(stage.rig, s3.MINIO)
+    server = s3.ready_store(stage.test_env, s3.MINIO)
     bucket = LockedBucket(server)
     (disk := tmp_path / "disk").write_bytes(b"data" * 1024)
 

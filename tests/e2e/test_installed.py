@@ -14,7 +14,7 @@ from tests.fixtures.cloud import Content
 from tests.fixtures.docs import shell
 from tests.fixtures.operator_process import ROOT
 from tests.fixtures.readme import INSTALL, try_it
-from tests.fixtures.site import RealServices, backup
+from tests.fixtures.site import RealSites, backup
 
 pytestmark = pytest.mark.nightly
 
@@ -46,7 +46,7 @@ def test_the_first_commands_of_the_readme_work(installed: Path, tmp_path: Path) 
     try_it(installed, tmp_path)
 
 
-def test_it_backs_up_and_restores(installed: Path, stage: RealServices, tmp_path: Path) -> None:
+def test_it_backs_up_and_restores(installed: Path, stage: RealSites, tmp_path: Path) -> None:
     a, b, name = stage.site("a"), stage.site("b"), f"installed-{os.urandom(3).hex()}"
     where = run(installed, "python -c 'import cinderbank; print(cinderbank.__file__)'", tmp_path)
     assert Path(where).is_relative_to(installed.parent)
@@ -63,7 +63,7 @@ def test_it_backs_up_and_restores(installed: Path, stage: RealServices, tmp_path
             b.cloud.delete_volume(each.id)
 
 
-def test_describe_has_its_advice(installed: Path, stage: RealServices, tmp_path: Path) -> None:
+def test_describe_has_its_advice(installed: Path, stage: RealSites, tmp_path: Path) -> None:
     """The package has it only through a symbolic link into docs/."""
     site = stage.site("a")
     site.install()

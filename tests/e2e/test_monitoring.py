@@ -27,7 +27,7 @@ from tests.fixtures.docs import shell
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
 from tests.fixtures.operator_process import ROOT, OperatorProcess
 from tests.fixtures.prometheus import DASHBOARD, QUERIES, RULES, Prometheus
-from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, RealServices, RealSite, backup
+from tests.fixtures.site import CREDENTIALS, OPERATOR_NAMESPACE, RealSite, RealSites, backup
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -54,7 +54,7 @@ class Monitored:
 
 
 @pytest.fixture(scope="module")
-def monitored(stage: RealServices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Monitored]:
+def monitored(stage: RealSites, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Monitored]:
     if shutil.which("prometheus") is None:
         up(only=("promtool",))
     site = stage.site("b")
@@ -191,7 +191,7 @@ def test_the_operator_is_killed(alert: Alert, monitored: Monitored) -> None:
 
 
 @scenario("CinderbankBankNotReady")
-def test_the_store_refuses_the_keys(alert: Alert, stage: RealServices, home: Namespace) -> None:
+def test_the_store_refuses_the_keys(alert: Alert, stage: RealSites, home: Namespace) -> None:
     keys = {"access-key-id": stage.environment["S3_ACCESS_KEY"]}
     patch(home, "bank", validation={"interval": "5s"})
     home.secret("bank", {**keys, "secret-access-key": "of-last-year"})
@@ -201,7 +201,7 @@ def test_the_store_refuses_the_keys(alert: Alert, stage: RealServices, home: Nam
 
 
 @scenario("CinderbankBankNotIntact")
-def test_the_store_loses_a_chunk(alert: Alert, stage: RealServices, monitored: Monitored, home: Namespace) -> None:
+def test_the_store_loses_a_chunk(alert: Alert, stage: RealSites, monitored: Monitored, home: Namespace) -> None:
     back_up(home, monitored.volume_id)
     bucket = Bucket(stage.environment)
     chunk = next(key for key in bucket.keys(home.name) if "/chunks/" in key)
@@ -297,7 +297,7 @@ def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, h
 
 
 @pytest.fixture
-def standby(stage: RealServices, monitored: Monitored, home: Namespace, tmp_path: Path) -> Iterator[Object]:
+def standby(stage: RealSites, monitored: Monitored, home: Namespace, tmp_path: Path) -> Iterator[Object]:
     """The manifest of a standby for the backups of this namespace. Its volume is in site A's cloud, which has Ceph."""
     site, settings = stage.site("a"), monitored.operator.settings
     home.secret("recovery", {"clouds.yaml": site.cloud.clouds_yaml})
@@ -333,7 +333,7 @@ def test_a_standby_gets_no_new_backup(alert: Alert, monitored: Monitored, home: 
 
 @scenario("CinderbankStandbyNotReady")
 def test_a_standby_volume_is_attached(
-    alert: Alert, stage: RealServices, monitored: Monitored, home: Namespace, standby: Object
+    alert: Alert, stage: RealSites, monitored: Monitored, home: Namespace, standby: Object
 ) -> None:
     back_up(home, monitored.volume_id)
     home.apply(standby)
@@ -351,7 +351,7 @@ def test_a_standby_volume_is_attached(
 
 @scenario("CinderbankChangeMissed")
 def test_the_stamps_are_wrong(
-    alert: Alert, stage: RealServices, monitored: Monitored, home: Namespace, tmp_path: Path
+    alert: Alert, stage: RealSites, monitored: Monitored, home: Namespace, tmp_path: Path
 ) -> None:
     """The jobs run from a copy of the code whose stamps say that the volume is empty."""
     site, settings = stage.site("a"), monitored.operator.settings  # only this cloud has its volumes in Ceph

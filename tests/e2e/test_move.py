@@ -33,7 +33,7 @@ from tests.fixtures.cluster_bank import CREATE, administrator, limited_to
 from tests.fixtures.namespace import condition, secret
 from tests.fixtures.person import Person
 from tests.fixtures.site import OPERATOR_NAMESPACE
-from tests.fixtures.teams import LIMIT_SECONDS, NEVER, PROTECTED, Teams, claim_of
+from tests.fixtures.teams import LIMIT_SECONDS, NEVER, PROTECTED, Teams, pvc_of
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(5400), pytest.mark.alone, pytest.mark.pods]
 
@@ -68,7 +68,7 @@ class MoveSites:
 def sites(stage, shared_nodes, bucket, tmp_path):  # noqa: F811
     names = unique(*TEAMS)
     system = stage.site("a").namespace(OPERATOR_NAMESPACE)
-    system.apply(system.body, secret("ceph-main", ceph.client_files(stage.rig, "a")))
+    system.apply(system.body, secret("ceph-main", ceph.client_files(stage.test_env, "a")))
     ceph_cluster = cluster_entry(stage.site("a"), "main", system.name) | {"secretName": "ceph-main"}
     values = {"a": {"hooks": True, "ceph": {"clusters": [ceph_cluster]}}, "b": {"hooks": True}}
     variables = bucket | runbook.SITES
@@ -81,7 +81,7 @@ def sites(stage, shared_nodes, bucket, tmp_path):  # noqa: F811
             admin = at_end.enter_context(administrator(site, tmp_path / letter, names, values[letter], **variables))
             admin.home.apply(STORAGE_CLASS)
             homes = dict(zip(TEAMS, map(site.namespace, names), strict=True))
-            teams[letter] = Teams(site, admin, homes, image.push(stage.rig))
+            teams[letter] = Teams(site, admin, homes, image.push(stage.test_env))
             people[letter] = Person(site, admin.home, tmp_path / f"person-{letter}")
         at_end.callback(teams["a"].start_operator)  # it must remove its finalizers
         people["b"].kubeconfig.write_text(kubeconfig_of(**people))
@@ -216,7 +216,7 @@ def move_the_rest(sites):
     b.expect_backups(earlier, REST)  # the second command has reused the final runs
     first_run = a.expect_backups(earlier, ("block", "pages", "deleted"))
     assert a.volumes(*staying) == staying
-    a.homes["blog"].apply(claim_of("created"))
+    a.homes["blog"].apply(pvc_of("created"))
     bound(a.homes["blog"], "created")
     assert a.volume_digests(*REST) == b.volume_digests(*REST)
 

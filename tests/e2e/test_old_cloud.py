@@ -17,8 +17,8 @@ from tests.environment.up import up
 from tests.fixtures.bank_shell import LIMIT_SECONDS, BankShell
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
 
 pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.timeout(2400)]
 
@@ -30,18 +30,18 @@ LONG = {"release_notes": "0123456789" * 30}
 
 
 @pytest.fixture(scope="module")
-def sites() -> Iterator[RealServices]:
+def sites() -> Iterator[RealSites]:
     """All three, each with a project that has the default quota."""
-    rig = required_rig()
-    was_up = all(rig.supervisor.is_running(each.name) for each in zed.part().services(rig))
+    test_env = required_test_env()
+    was_up = all(test_env.supervisor.is_running(each.name) for each in zed.part().services(test_env))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealServices sets it, and later tests need theirs again
+        patch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealSites sets it, and later tests need theirs again
         try:
             up(only=(zed.NAME,))
-            yield RealServices(rig, own_project=f"old-cloud-{os.urandom(3).hex()}", letters=("a", "b", zed.LETTER))
+            yield RealSites(test_env, own_project=f"old-cloud-{os.urandom(3).hex()}", letters=("a", "b", zed.LETTER))
         finally:
             if not was_up:
-                zed.stop(rig)
+                zed.stop(test_env)
 
 
 @dataclass
@@ -107,13 +107,13 @@ def delete(site: RealSite, ids: list[str]) -> None:
     until(lambda: not list(site.cloud.connection.block_storage.volumes()), 240, "the end of the volumes")
 
 
-def test_the_old_site_is_zed(sites: RealServices) -> None:
+def test_the_old_site_is_zed(sites: RealSites) -> None:
     assert sites.site(zed.LETTER).cloud.connection.block_storage.get_endpoint_data().max_microversion == (3, 70)
 
 
 @pytest.mark.parametrize(("here", "there"), [(zed.LETTER, "b"), ("a", zed.LETTER)], ids=["from-zed", "to-zed"])
 def test_two_backups_in_a_row_are_restored_at_another_release(
-    sites: RealServices, tmp_path: Path, here: str, there: str
+    sites: RealSites, tmp_path: Path, here: str, there: str
 ) -> None:
     source = sites.site(here)
     bank_file = BankShell(tmp_path, sites.environment, f"{sites.own_project}-{here}", f"site-{here}").file
@@ -122,7 +122,7 @@ def test_two_backups_in_a_row_are_restored_at_another_release(
     first = trip.there_and_compared()
 
     for volume_id in ids.values():
-        sites.rig.site(here).write_volume(volume_id, [(512 * MIB, random.Random(volume_id).randbytes(MIB))])
+        sites.test_env.site(here).write_volume(volume_id, [(512 * MIB, random.Random(volume_id).randbytes(MIB))])
     for name, second in trip.there_and_compared().items():
         assert second["baseBackupID"] == first[name]["backupID"]
         assert 0 < second["progress"]["bytesStored"] < 5 * MIB

@@ -6,9 +6,9 @@ from contextlib import suppress
 
 import pytest
 
-from cinderbank.backup.steps import Seal
+from cinderbank.backup.steps import Commit
 from cinderbank.kube.hooks import ANNOTATION
-from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
+from tests.e2e.test_pvcs import STORAGE_CLASS, bound, gone_from_cinder, pvc_manifest
 from tests.fixtures import devices, image
 from tests.fixtures.databases import allow_hooks
 from tests.fixtures.namespace import Refused, condition
@@ -41,7 +41,7 @@ def site(stage, shared_nodes):
 def start_operator(site, namespace):
     settings = {**devices.enable(site), "CINDERBANK_NAMESPACES": namespace}
     system = site.namespace(OPERATOR_NAMESPACE)
-    system.run("set", "image", DEPLOYMENT, f"*={image.push(site.stage.rig)}")
+    system.run("set", "image", DEPLOYMENT, f"*={image.push(site.stage.test_env)}")
     system.run("set", "env", DEPLOYMENT, *(f"{name}={value}" for name, value in settings.items()))
     system.run("scale", DEPLOYMENT, "--replicas=1")
 
@@ -50,7 +50,7 @@ def pod(stage, name):
     """It has the claim of its name at /data."""
     container = {
         "name": "app",
-        "image": image.push(stage.rig),
+        "image": image.push(stage.test_env),
         "command": ["sleep", "infinity"],
         "volumeMounts": [{"name": "data", "mountPath": "/data"}],
     }
@@ -70,14 +70,14 @@ def in_pod(home, name, script):
     return home.run("exec", name, "--", "sh", "-ec", script).strip()
 
 
-def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, site, tmp_path):
+def test_a_pvc_in_use_is_frozen_backed_up_and_restored_through_devices(stage, site, tmp_path):
     home = site.namespace(f"pods-{os.urandom(3).hex()}")
     site.install()
     site.furnish(home, prefix=home.name, maintenance={"suspend": True})
     start_operator(site, home.name)
     allow_hooks(home)
     home.wait("serviceaccount", "default", bool, seconds=LIMIT_SECONDS)
-    home.apply(STORAGE_CLASS, claim("data", "cinder"), pod(stage, "data"))
+    home.apply(STORAGE_CLASS, pvc_manifest("data", "cinder"), pod(stage, "data"))
     written = in_pod(home, "data", "head -c 9M /dev/urandom > /data/table; sha256sum /data/table")
 
     home.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}, hooks=[HOOK]))
@@ -85,7 +85,7 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     with person.running("logs", "backup/data", "--follow") as following:
         done = home.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)
         assert following.process.wait(LIMIT_SECONDS) == 0
-    assert re.search(f"  cinderbank-operator-.*{Seal.__name__}", following.log.read_text())
+    assert re.search(f"  cinderbank-operator-.*{Commit.log_name()}", following.log.read_text())
     assert (done["status"]["transport"], condition(done, "Consistent")["status"]) == ("Device", "True")
     assert in_pod(home, "data", "cat /data/state") == "thawed"
 

@@ -9,7 +9,7 @@ from tests.e2e.conftest import Running
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
-from tests.fixtures.site import CREDENTIALS, RealServices
+from tests.fixtures.site import CREDENTIALS, RealSites
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -43,7 +43,7 @@ def run(home: Namespace, volume_id: str, trigger: str, known: set[str]) -> Objec
     return home.wait_phase("vbk", name, "Completed", seconds=900)
 
 
-def test_a_second_run_makes_the_first_one_go(stage: RealServices, a: Running) -> None:
+def test_a_second_run_makes_the_first_one_go(stage: RealSites, a: Running) -> None:
     prefix = f"policy-{os.urandom(6).hex()}"
     home = a.namespace(prefix)
     a.site.furnish(home, prefix=prefix)

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e.conftest import Running, SiteNamespaces
-from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
+from tests.e2e.test_pvcs import STORAGE_CLASS, bound, gone_from_cinder, pvc_manifest
 from tests.fixtures import devices, image
 from tests.fixtures.namespace import Namespace, Object
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
@@ -17,12 +17,12 @@ CHECKSUMS = "sha256sum file-*"
 
 
 @pytest.fixture(scope="module")
-def nodes(stage: RealServices) -> Iterator[None]:
+def nodes(stage: RealSites) -> Iterator[None]:
     with devices.nodes(stage):
         yield
 
 
-def running(stage: RealServices, letter: str) -> Iterator[Running]:
+def running(stage: RealSites, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
     found = Running(site, site.operator({**devices.enable(site), "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "5"}))
     site.namespace("default").apply(STORAGE_CLASS)
@@ -32,20 +32,20 @@ def running(stage: RealServices, letter: str) -> Iterator[Running]:
 
 
 @pytest.fixture(scope="module")
-def a(stage: RealServices, nodes: None) -> Iterator[Running]:
+def a(stage: RealSites, nodes: None) -> Iterator[Running]:
     yield from running(stage, "a")
 
 
 @pytest.fixture(scope="module")
-def b(stage: RealServices, nodes: None) -> Iterator[Running]:
+def b(stage: RealSites, nodes: None) -> Iterator[Running]:
     yield from running(stage, "b")
 
 
-def application(stage: RealServices) -> Object:
+def application(stage: RealSites) -> Object:
     """A Deployment that keeps writing to the claim `data`."""
     container = {
         "name": "app",
-        "image": image.push(stage.rig),
+        "image": image.push(stage.test_env),
         "command": ["sh", "-c", "while date >> log && sync log; do sleep 0.5; done"],
         "workingDir": "/data",
         "volumeMounts": [{"name": "data", "mountPath": "/data"}],
@@ -67,10 +67,10 @@ def in_pod(namespace: Namespace, script: str) -> str:
 
 
 def test_a_pod_at_b_reads_what_a_pod_at_a_wrote(
-    stage: RealServices, a: Running, b: Running, scene: SiteNamespaces
+    stage: RealSites, a: Running, b: Running, scene: SiteNamespaces
 ) -> None:
     here, there = scene.at_a, scene.at_b
-    here.apply(claim("data", "cinder"), application(stage))
+    here.apply(pvc_manifest("data", "cinder"), application(stage))
     written = in_pod(here, f"head -c 20M /dev/urandom | split -b 3M - file-; sync -f .; {CHECKSUMS}")
 
     here.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}))

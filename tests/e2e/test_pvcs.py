@@ -19,7 +19,7 @@ from tests.environment.up import up
 from tests.fixtures.cloud import MIB, until
 from tests.fixtures.namespace import GROUP, Namespace, Object, condition
 from tests.fixtures.person import Person
-from tests.fixtures.site import CREDENTIALS, RealServices, RealSite, backup, restore
+from tests.fixtures.site import CREDENTIALS, RealSite, RealSites, backup, restore
 from tests.fixtures.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
@@ -45,7 +45,7 @@ POLICY: Object = {
 }
 
 
-def claim(name: str, storage_class: str) -> Object:
+def pvc_manifest(name: str, storage_class: str) -> Object:
     spec = {
         "storageClassName": storage_class,
         "accessModes": ["ReadWriteOnce"],
@@ -68,17 +68,17 @@ def gone_from_cinder(site: RealSite, volume_id: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def driver(stage: RealServices, a: Running, b: Running) -> Iterator[None]:
-    added = [each.name for each in services(stage.rig) if not stage.rig.supervisor.is_running(each.name)]
+def driver(stage: RealSites, a: Running, b: Running) -> Iterator[None]:
+    added = [each.name for each in services(stage.test_env) if not stage.test_env.supervisor.is_running(each.name)]
     up(only=("csi",))
     for running in (a, b):
         running.site.install_persistent_volumes()
-        running.site.allow_replacing_claims()
+        running.site.allow_replacing_pvcs()
         running.site.namespace("default").apply(STORAGE_CLASS)
     yield
     for name in added:
-        stage.rig.supervisor.stop(name)
-    stage.rig.mark_up()
+        stage.test_env.supervisor.stop(name)
+    stage.test_env.mark_up()
 
 
 @dataclass
@@ -91,15 +91,15 @@ class BackedUpPvc:
 
 
 @pytest.fixture(scope="module")
-def banked(stage: RealServices, a: Running, b: Running, driver: None) -> Iterator[BackedUpPvc]:
+def banked(stage: RealSites, a: Running, b: Running, driver: None) -> Iterator[BackedUpPvc]:
     scene = make_scene(stage, a, b, "claims")
-    scene.at_a.apply(claim("data", "cinder"))
+    scene.at_a.apply(pvc_manifest("data", "cinder"))
     made = bound(scene.at_a, "data")
     volume_id = made["spec"]["csi"]["volumeHandle"]
     until(lambda: a.site.cloud.volume(volume_id).status == "available", 240, volume_id)
     chance = random.Random(7)
     pieces = {at * MIB: chance.randbytes(MIB) for at in (0, 5, 700, 1023)}
-    stage.rig.site("a").write_volume(volume_id, pieces.items())
+    stage.test_env.site("a").write_volume(volume_id, pieces.items())
 
     scene.at_a.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}))
     done = scene.at_a.wait_phase("volumebackup", "data", "Completed", seconds=1200)["status"]
@@ -119,8 +119,8 @@ def banked(stage: RealServices, a: Running, b: Running, driver: None) -> Iterato
     gone_from_cinder(a.site, volume_id)
 
 
-def filled_claim(name: str) -> Object:
-    found = claim(name, "cinder")
+def filled_pvc(name: str) -> Object:
+    found = pvc_manifest(name, "cinder")
     found["spec"]["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
     return found
 
@@ -175,9 +175,9 @@ def assert_that_a_neighbour_gets_nothing(other: Namespace, replaced: Object, kep
     other.apply(undo)
     assert other.wait_phase("vrs", "undo", "Failed", seconds=240)["status"]["outcome"]["reason"] == "NothingToUndo"
 
-    asking = {"kept": claim("kept", "cinder"), "later": claim("later", "cinder")}
+    asking = {"kept": pvc_manifest("kept", "cinder"), "later": pvc_manifest("later", "cinder")}
     asking["kept"]["spec"]["volumeName"], asking["later"]["spec"]["volumeName"] = kept, reserved
-    other.apply(*asking.values(), POLICY, filled_claim("data"))
+    other.apply(*asking.values(), POLICY, filled_pvc("data"))
     for each in asking:
         until(lambda: "FailedBinding" in [told["reason"] for told in other.events(each)], 240, "Kubernetes' refusal")  # noqa: B023
     until(lambda: "NoBackupFits" in other.run("get", "vrs", "-o", "json"), 240, "the search for a backup")
@@ -186,15 +186,15 @@ def assert_that_a_neighbour_gets_nothing(other: Namespace, replaced: Object, kep
     other.delete("namespace", other.name)
 
 
-def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
-    stage: RealServices, banked: BackedUpPvc, a: Running, b: Running, tmp_path: Path
+def test_a_pvc_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
+    stage: RealSites, banked: BackedUpPvc, a: Running, b: Running, tmp_path: Path
 ) -> None:
     """One test, so that its three restores run side by side."""
     here, other = banked.scene.at_a, a.namespace("neighbour")
     there = b.site.namespace(here.name)
     a.site.furnish(other, prefix=banked.scene.prefix, maintenance={"suspend": True})
     b.site.furnish(there, prefix=banked.scene.prefix, maintenance={"suspend": True})
-    there.apply(POLICY, filled_claim("data"))
+    there.apply(POLICY, filled_pvc("data"))
     target = {"persistentVolumeClaim": {"name": "later", "mode": "Reserve", "reclaimPolicy": "Inherit"}}
     here.apply(restore("later", backup_id=banked.backup_id, target=target))
 
@@ -219,7 +219,7 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
     reserved = later["status"]["persistentVolumeClaim"]["persistentVolume"]
     assert_that_a_neighbour_gets_nothing(other, replaced, old["metadata"]["name"], reserved)
 
-    here.apply(claim("later", "cinder"))
+    here.apply(pvc_manifest("later", "cinder"))
     person.runs("rollback", "--pvc=data", "--undo", "--yes")
     back = bound(here, "data")
     assert (volume_id_of(back), back["spec"]["persistentVolumeReclaimPolicy"]) == (volume_id_of(old), "Delete")
@@ -253,10 +253,10 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
 
 
 @pytest.mark.nightly
-def test_a_claim_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: BackedUpPvc, b: Running) -> None:
+def test_a_pvc_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: BackedUpPvc, b: Running) -> None:
     """One claim that was there before, one that the restore makes, and both objects deleted with Delete."""
     there = banked.scene.at_b
-    there.apply(claim("waiting", "by-hand"))
+    there.apply(pvc_manifest("waiting", "by-hand"))
     for name in ("waiting", "fresh"):
         target = {"persistentVolumeClaim": {"name": name, "storageClassName": "by-hand"}}
         there.apply(restore(name, backup_id=banked.backup_id, target=target, onDelete="Delete"))

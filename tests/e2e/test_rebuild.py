@@ -18,7 +18,7 @@ from tests.fixtures.docs import blocks, cli_program, shell
 from tests.fixtures.namespace import Namespace, Object, condition
 from tests.fixtures.person import Command, Person
 from tests.fixtures.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
-from tests.fixtures.site import OPERATOR_NAMESPACE, RealServices, RealSite
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite, RealSites
 
 pytestmark = [
     pytest.mark.timeout(3600),
@@ -38,15 +38,15 @@ def serving(site: RealSite, *names: str, attaches: bool = False) -> Iterator[Run
     site.install()
     site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
     site.install_persistent_volumes()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     site.namespace("default").apply(STORAGE_CLASS, LATE)
     settings = {
         "CINDERBANK_NAMESPACES": ",".join(names),
-        "CINDERBANK_CSI_AUTH_URLS": site.stage.rig.site(site.letter).auth_url,
+        "CINDERBANK_CSI_AUTH_URLS": site.stage.test_env.site(site.letter).auth_url,
         "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "4",
     }
     operator = site.operator(settings | (devices.enable(site) if attaches else {}))
-    operator.log = site.stage.rig.log(f"operator-{site.letter}-{names[0]}")
+    operator.log = site.stage.test_env.log(f"operator-{site.letter}-{names[0]}")
     with ExitStack() as at_end:
         at_end.callback(operator.stop)
         for home in map(site.namespace, names):
@@ -67,7 +67,7 @@ def bank_id(home: Namespace) -> str:
     return str(ready["status"]["bankID"])
 
 
-def test_the_same_chart_at_b_finds_the_data_of_a(stage: RealServices, tmp_path: Path) -> None:
+def test_the_same_chart_at_b_finds_the_data_of_a(stage: RealSites, tmp_path: Path) -> None:
     """In two namespaces side by side: one has its volumes reserved, the claims of the other have a dataSourceRef."""
     a, b = stage.site("a"), stage.site("b")
     reserved, filled = names = [f"{each}-{os.urandom(3).hex()}" for each in ("reserved", "filled")]
@@ -161,7 +161,7 @@ def one_restart(shop: Shop, *parts: str) -> Iterator[None]:
     assert Counter(after.values()) == Counter(before.values())
 
 
-def test_three_replicas_go_back_and_forth(stage: RealServices, tmp_path: Path) -> None:
+def test_three_replicas_go_back_and_forth(stage: RealSites, tmp_path: Path) -> None:
     site, name = stage.site("a"), f"rollback-{os.urandom(3).hex()}"
     with serving(site, name) as running:
         shop = Shop(site, site.namespace(name), replicas=3)
@@ -236,7 +236,7 @@ def test_three_replicas_go_back_and_forth(stage: RealServices, tmp_path: Path) -
         assert {site.cloud.volume(each).status for each in first_volumes.values()} == {"available"}, "they are kept"
 
 
-def test_the_rollback_page_as_written(stage: RealServices, tmp_path: Path) -> None:
+def test_the_rollback_page_as_written(stage: RealSites, tmp_path: Path) -> None:
     preview, roll_back, undo, list_volumes, delete_retained = blocks("docs/rollback.md")
     site, name = stage.site("a"), f"page-{os.urandom(3).hex()}"
     with serving(site, name):

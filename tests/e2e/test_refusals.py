@@ -11,7 +11,7 @@ from tests.e2e.conftest import Running, SiteNamespaces
 from tests.fixtures.cloud import Content
 from tests.fixtures.gate import Gate, Hold
 from tests.fixtures.namespace import Namespace, Object, condition
-from tests.fixtures.site import RealServices, backup
+from tests.fixtures.site import RealSites, backup
 
 pytestmark = pytest.mark.timeout(2400)
 NO_SUCH_ID = "11111111-2222-4333-8444-555555555555"
@@ -119,7 +119,7 @@ def test_bank_unreachable(scene: SiteNamespaces, a: Running) -> None:
 
 
 @contextmanager
-def quota(stage: RealServices, letter: str, project_id: str, **limits: int) -> Iterator[None]:
+def quota(stage: RealSites, letter: str, project_id: str, **limits: int) -> Iterator[None]:
     """The project's Cinder quota changed, and put back."""
     admin = stage.cloud(f"{letter}-admin").connection.block_storage
     before = admin.get(f"/os-quota-sets/{project_id}").json()["quota_set"]
@@ -132,7 +132,7 @@ def quota(stage: RealServices, letter: str, project_id: str, **limits: int) -> I
 
 
 @pytest.mark.nightly
-def test_quota_exceeded_then_raised(scene: SiteNamespaces, a: Running, stage: RealServices) -> None:
+def test_quota_exceeded_then_raised(scene: SiteNamespaces, a: Running, stage: RealSites) -> None:
     cloud = a.site.cloud
     volume_id = cloud.make_blank_volume("over-quota", 1)
     project_id = cloud.connection.current_project_id
@@ -147,9 +147,9 @@ def test_quota_exceeded_then_raised(scene: SiteNamespaces, a: Running, stage: Re
 
 @pytest.mark.alone
 @pytest.mark.nightly
-def test_larger_than_the_image_size_cap(scene: SiteNamespaces, a: Running, stage: RealServices) -> None:
+def test_larger_than_the_image_size_cap(scene: SiteNamespaces, a: Running, stage: RealSites) -> None:
     volume_id = a.site.cloud.make_blank_volume("too-large", 1)
-    glance = stage.rig.site("a")
+    glance = stage.test_env.site("a")
     glance.set_options("glance", {"DEFAULT": {"image_size_cap": str(64 << 20)}})
     try:
         # Raw: a qcow2 image of an empty volume is smaller than any cap.

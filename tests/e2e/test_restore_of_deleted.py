@@ -9,19 +9,19 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running, SiteNamespaces
-from tests.environment import s3 as rig_s3
+from tests.environment import s3 as env_s3
 from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.cloud import Content
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.namespace import Object, condition, phase_of
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 NAMES = ("unpinned", "early", "late")
 
 
-def reading_keys(stage: RealServices, prefix: str) -> dict[str, str]:
+def reading_keys(stage: RealSites, prefix: str) -> dict[str, str]:
     """S3 keys that may read this bank and nothing else, as a Secret has them."""
     bucket = f"arn:aws:s3:::{stage.environment['S3_BUCKET']}"
     statements = [
@@ -29,7 +29,7 @@ def reading_keys(stage: RealServices, prefix: str) -> dict[str, str]:
         {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": [f"{bucket}/{prefix}/*"]},
     ]
     policy = {"Version": "2012-10-17", "Statement": statements}
-    keys = rig_s3.restricted_keys(rig_s3.store(stage.rig, rig_s3.MINIO), policy)
+    keys = env_s3.restricted_keys(env_s3.store(stage.test_env, env_s3.MINIO), policy)
     return {"access-key-id": keys.access_key, "secret-access-key": keys.secret_key}
 
 
@@ -42,9 +42,9 @@ def has_reason(found: Object, kind: str, reason: str) -> bool:
     return condition(found, kind).get("reason") == reason
 
 
-@pytest.mark.skipif(rig_s3.chosen() != rig_s3.MINIO, reason="keys that may read only are MinIO's")
+@pytest.mark.skipif(env_s3.chosen() != env_s3.MINIO, reason="keys that may read only are MinIO's")
 def test_a_restore_ends_right_or_clearly_when_its_backup_is_deleted(
-    scene: SiteNamespaces, a: Running, b: Running, stage: RealServices, gate: Gate, tmp_path: Path
+    scene: SiteNamespaces, a: Running, b: Running, stage: RealSites, gate: Gate, tmp_path: Path
 ) -> None:
     volume_id = a.site.make_volume("going", Content(size_gib=1, used_mib=60, seed=31))
     shell = BankShell(tmp_path, stage.environment, scene.prefix, "site-a")

@@ -90,26 +90,26 @@ def test_a_server_that_fails_costs_a_policy_only_its_own_backup(site):
 @contextmanager
 def full_glance_quota(site, quota):
     """The quota `bytes` lets the upload fail, and the quota `images` the request for the image."""
-    in_rig = site.stage.rig.site(site.letter)
+    in_test_env = site.stage.test_env.site(site.letter)
     options = {"DEFAULT": {"user_storage_quota": "1MB"}}
     if quota == "images":
-        endpoints = in_rig.admin.identity("GET", "/endpoints")["endpoints"]
+        endpoints = in_test_env.admin.identity("GET", "/endpoints")["endpoints"]
         login = {
             "auth_type": "password",
-            "auth_url": in_rig.auth_url,
+            "auth_url": in_test_env.auth_url,
             "username": "admin",
             "password": ADMIN_PASSWORD,
             "user_domain_name": "Default",
             "system_scope": "all",
-            "endpoint_id": next(each["id"] for each in endpoints if each["url"] == in_rig.image_url),
+            "endpoint_id": next(each["id"] for each in endpoints if each["url"] == in_test_env.image_url),
         }
         # A limit that is not registered in Keystone is 0.
         options = {"DEFAULT": {"use_keystone_limits": "true"}, "oslo_limit": login}
     try:
-        in_rig.set_options("glance", options)
+        in_test_env.set_options("glance", options)
         yield
     finally:
-        in_rig.reset_options("glance")
+        in_test_env.reset_options("glance")
 
 
 @pytest.mark.parametrize("quota", ["bytes", "images"])

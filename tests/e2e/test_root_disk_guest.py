@@ -47,7 +47,7 @@ def test_a_guest_finds_its_files_at_the_other_site(stage, tmp_path):
     a, b, name = stage.site("a"), stage.site("b"), unique_name()
     here, there, new = a.namespace(name), b.namespace(name), Guest(b, name)
     with ExitStack() as at_end:
-        image_id = a.cloud.make_image(name, guest_image.ensure(stage.rig), "qcow2")
+        image_id = a.cloud.make_image(name, guest_image.ensure(stage.test_env), "qcow2")
         at_end.callback(a.cloud.connection.image.delete_image, image_id)
         a.cloud.connection.image.update_image(image_id, **guest_image.PROPERTIES)
         with booted(a, name, image_id, hypervisor.FLAVOR_ID) as old:

@@ -32,7 +32,7 @@ from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.cloud import MIB, Content
 from tests.fixtures.gate import LIMIT_SECONDS, Fault, Gate
 from tests.fixtures.namespace import Namespace, condition
-from tests.fixtures.site import RealServices, RealSite, backup, restore
+from tests.fixtures.site import RealSite, RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
@@ -219,7 +219,7 @@ def _play(scenario: Scenario, upstream: str, trouble: Trouble) -> Outcome:
 
 
 def test_commands_and_jobs_outlast_a_rough_store(
-    scene: SiteNamespaces, stage: RealServices, a: Running, b: Running, tmp_path: Path
+    scene: SiteNamespaces, stage: RealSites, a: Running, b: Running, tmp_path: Path
 ) -> None:
     jobs = GlanceTransfers(scene, a.site, b.site, tmp_path)
     with local_store() as store:

@@ -10,7 +10,7 @@ from cinderbank.facts import PointKey, VolumeId
 from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import GIB, Content, until
 from tests.fixtures.namespace import Namespace, condition
-from tests.fixtures.site import RealServices, RealSite, backup, restore
+from tests.fixtures.site import RealSite, RealSites, backup, restore
 from tests.fixtures.transfer_memory import TransferMemory
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
@@ -52,7 +52,7 @@ def memory() -> Iterator[TransferMemory]:
 
 
 @pytest.fixture(scope="module")
-def trips(stage: RealServices, a: Running, b: Running, memory: TransferMemory) -> Iterator[dict[str, Trip]]:
+def trips(stage: RealSites, a: Running, b: Running, memory: TransferMemory) -> Iterator[dict[str, Trip]]:
     """All volumes made and all backups asked for at once: they run side by side."""
     scene = make_scene(stage, a, b, "round-trip")
     # On a busy machine, more chunks in flight can be faster, and take more memory. This limits them to ten.
@@ -134,7 +134,7 @@ def test_a_snapshot_that_is_there_is_backed_up_and_stays(scene: SiteNamespaces, 
     cinder = a.site.cloud.connection.block_storage
     snapshot_id = cinder.create_snapshot(volume_id=volume_id, name="given").id
     until(lambda: cinder.get_snapshot(snapshot_id).status == "available", 240, "the snapshot")
-    a.site.stage.rig.site("a").write_volume(volume_id, [(0, b"written later")])
+    a.site.stage.test_env.site("a").write_volume(volume_id, [(0, b"written later")])
 
     scene.at_a.apply(backup("given", source={"snapshotID": snapshot_id}))
     done = scene.at_a.wait_phase("vbk", "given", "Completed", seconds=900)["status"]

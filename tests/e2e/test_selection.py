@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.conftest import Running, SiteNamespaces, make_scene
 from tests.fixtures.cloud import Content
 from tests.fixtures.namespace import condition
-from tests.fixtures.site import RealServices, backup, restore
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
@@ -30,7 +30,7 @@ class Told:
 
 
 @pytest.fixture(scope="module")
-def told(stage: RealServices, a: Running, b: Running) -> Iterator[Told]:
+def told(stage: RealSites, a: Running, b: Running) -> Iterator[Told]:
     scene, cloud = make_scene(stage, a, b, "selection"), a.site.cloud
     volume_id = cloud.make_volume("books", Content(size_gib=1, used_mib=16, seed=7))
     cinder = cloud.connection.block_storage

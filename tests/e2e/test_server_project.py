@@ -17,7 +17,7 @@ from tests.fixtures import releases
 from tests.fixtures.cloud import Content, until
 from tests.fixtures.guest import Guest, from_volume, inventory, nothing_left
 from tests.fixtures.networks import Networks
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 from tests.fixtures.tenant import Tenant
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
@@ -55,7 +55,7 @@ class Original:
 @contextmanager
 def furnished(tenant, prefix):
     """Yield the IDs of a flavor, networks and groups whose names have this prefix. The end empties the project."""
-    site = tenant.site.stage.rig.site(tenant.site.letter)
+    site = tenant.site.stage.test_env.site(tenant.site.letter)
     flavors = f"{site.compute_url}/flavors"
     with Networks(tenant.connection) as made:
         flavor = {"name": f"{prefix}small", "ram": 64, "vcpus": 1, "disk": 1}
@@ -167,15 +167,15 @@ def resources(tenant):
 
 
 @pytest.fixture(scope="module")
-def rig():
-    required_rig()
+def test_env():
+    required_test_env()
     return up(only=("networks",))
 
 
 @pytest.fixture(scope="module")
-def original(rig, tmp_path_factory):
+def original(test_env, tmp_path_factory):
     """The project at site A, with one backup."""
-    tenant = Tenant(rig, "a", tmp_path_factory.mktemp("a"), unique_name())
+    tenant = Tenant(test_env, "a", tmp_path_factory.mktemp("a"), unique_name())
     with furnished(tenant, "") as ids:
         create_project(tenant, ids)
         with nothing_left(tenant.site):
@@ -184,8 +184,8 @@ def original(rig, tmp_path_factory):
 
 
 @pytest.fixture
-def at_b(rig, original, tmp_path):
-    tenant = Tenant(rig, "b", tmp_path, original.tenant.prefix)
+def at_b(test_env, original, tmp_path):
+    tenant = Tenant(test_env, "b", tmp_path, original.tenant.prefix)
     with furnished(tenant, "b."):
         yield tenant
 

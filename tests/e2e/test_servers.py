@@ -18,7 +18,7 @@ from tests.fixtures.databases import allow_hooks, database, sample_hooks
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.namespace import Namespace, condition
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 
@@ -34,7 +34,7 @@ class NamedServer:
         self.site = site
 
     def _call(self, method: str, path: str, body: object = None) -> Any:
-        url = self.site.stage.rig.site(self.site.letter).compute_url + path
+        url = self.site.stage.test_env.site(self.site.letter).compute_url + path
         version = {"OpenStack-API-Version": "compute 2.47"}
         answer = self.site.cloud.connection.session.request(url, method, json=body, headers=version)
         return answer.content and answer.json()
@@ -64,7 +64,10 @@ class NamedServer:
     def attach(self, volume_id: str) -> Path:
         self._call("POST", self._attachments, {"volumeAttachment": {"volumeId": volume_id}})
         self._wait_for(volume_id, "in-use")
-        return nova.disks_of(self.site.stage.rig.site(self.site.letter), self.read()["id"]) / f"virtio-{volume_id[:20]}"
+        return (
+            nova.disks_of(self.site.stage.test_env.site(self.site.letter), self.read()["id"])
+            / f"virtio-{volume_id[:20]}"
+        )
 
     def detach(self, volume_id: str) -> None:
         self._call("DELETE", f"{self._attachments}/{volume_id}")
@@ -85,7 +88,7 @@ class NamedServer:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def nodes(stage: RealServices) -> Iterator[None]:
+def nodes(stage: RealSites) -> Iterator[None]:
     with devices.nodes(stage):
         yield
 
@@ -110,7 +113,7 @@ def typed(command: str, folder: Path, home: Namespace | None = None) -> str:
 
 
 def test_a_database_under_load_has_every_committed_row_at_b(
-    stage: RealServices,
+    stage: RealSites,
     a: Running,
     b: Running,
     scene: SiteNamespaces,
@@ -133,7 +136,7 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     hooks = sample_hooks("postgresql", "fsfreeze", timeout="5m", maxFreeze="10m")
     hooks[0]["before"] += "\npsql -U postgres -Atc 'SELECT max(n) FROM orders' > /tmp/committed"
     run["spec"]["template"]["spec"]["hooks"] = hooks
-    with database(stage.rig, here, "postgresql", device) as db, db.load():
+    with database(stage.test_env, here, "postgresql", device) as db, db.load():
         here.apply(run)
         until(lambda: len(children(here)) == 3, LIMIT_SECONDS, "a backup of each volume")
         for name in children(here):
@@ -156,7 +159,7 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     root, data, files = new.volumes()
     assert [b.site.volume_sha256(each) for each in (root, files)] == hashes
     new.detach(data)  # the rig's hypervisor has devices only for volumes that are attached later
-    with database(stage.rig, there, "postgresql", new.attach(data)) as restored:
+    with database(stage.test_env, there, "postgresql", new.attach(data)) as restored:
         rows = restored.rows()
     print(f"{committed} rows before the freeze, {len(rows)} restored, {db.committed} at the end of the backup")
     assert rows == [*range(1, len(rows) + 1)]
@@ -164,7 +167,7 @@ def test_a_database_under_load_has_every_committed_row_at_b(
 
 
 def test_a_server_from_an_image_comes_back_without_kubernetes(
-    stage: RealServices,
+    stage: RealSites,
     a: Running,
     b: Running,
     scene: SiteNamespaces,
@@ -181,7 +184,7 @@ def test_a_server_from_an_image_comes_back_without_kubernetes(
     BankShell(tmp_path, stage.environment, scene.prefix, "site-b")  # writes bank.yaml
     restore = f"cinderbank restore --server {NAME} --bank bank.yaml --os-cloud b --yes"
     command = typed(restore, tmp_path).splitlines()[-1]
-    shell(command, tmp_path, installation.program(stage.rig, "openstack"), OS_CLOUD="b")
+    shell(command, tmp_path, installation.program(stage.test_env, "openstack"), OS_CLOUD="b")
     new.wait_active()
     assert [b.site.cloud.volume(each).name for each in new.volumes()] == ["one", "two"]
     new.delete()

@@ -17,7 +17,7 @@ from tests.fixtures import guest_image
 from tests.fixtures.docs import blocks
 from tests.fixtures.guest import Guest, booted, from_volume, nothing_left
 from tests.fixtures.networks import Networks
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 from tests.fixtures.tenant import Tenant
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
@@ -28,8 +28,8 @@ CHOOSE, RESTORE, ROLL_BACK, FINISH = blocks("docs/server-rollback.md")
 
 
 @pytest.fixture(scope="module")
-def rig():
-    required_rig()
+def test_env():
+    required_test_env()
     found = up(only=("networks", "libvirt"))
     apt.ensure(found, ["jq"])
     site = found.site("a")
@@ -41,8 +41,8 @@ def rig():
 
 
 @pytest.fixture
-def tenant(rig, tmp_path):
-    found = Tenant(rig, "a", tmp_path / "a", unique_name())
+def tenant(test_env, tmp_path):
+    found = Tenant(test_env, "a", tmp_path / "a", unique_name())
     yield found
     cinder = found.connection.block_storage
     for volume in list(cinder.volumes()):
@@ -58,7 +58,7 @@ def running_guest(tenant, boots_from):
     """A guest with a port and a data volume, which has written its files."""
     cloud = tenant.site.cloud
     raw = tenant.folder / "guest.raw"  # Nova clones only raw images
-    run("qemu-img", "convert", "-O", "raw", guest_image.ensure(tenant.site.stage.rig), raw)
+    run("qemu-img", "convert", "-O", "raw", guest_image.ensure(tenant.site.stage.test_env), raw)
     image_id = cloud.make_image("guest", raw, "raw")
     tenant.connection.image.update_image(image_id, **guest_image.PROPERTIES)
     source = {"image_id": image_id}
@@ -81,36 +81,36 @@ def back_up(tenant):
     return backups
 
 
-def pools(rig):
-    return {name: ceph.pool_contents(rig, name) | ceph.all_snapshots(rig, name) for name in POOLS}
+def pools(test_env):
+    return {name: ceph.pool_contents(test_env, name) | ceph.all_snapshots(test_env, name) for name in POOLS}
 
 
-def was_direct_snapshot(rig, backup_id):
+def was_direct_snapshot(test_env, backup_id):
     """True if Nova gave Glance the location of an RBD image, instead of uploading the disk."""
     tasks = "glance_a.tasks t join glance_a.images i on i.id = t.image_id"
-    return databases.has_rows(rig, f"{tasks} where t.type = 'location_import' and i.name like '%{backup_id}-root'")
+    return databases.has_rows(test_env, f"{tasks} where t.type = 'location_import' and i.name like '%{backup_id}-root'")
 
 
-def test_direct_snapshots_leave_nothing_in_ceph_and_boot_at_the_other_site(rig, tenant, tmp_path):
+def test_direct_snapshots_leave_nothing_in_ceph_and_boot_at_the_other_site(test_env, tenant, tmp_path):
     with running_guest(tenant, "image") as old:
         written = old.files("wrote")
-        before = pools(rig)
+        before = pools(test_env)
         assert f"{old.id}_disk@" in before[hypervisor.ROOT_DISK_POOL]
         stored_bytes = []
         # With format 1, Glance refuses to delete an image that has a clone. With format 2, it moves it to the trash.
         for clone_format in (1, 2):
-            set_clone_format(rig.site("a"), clone_format)
+            set_clone_format(test_env.site("a"), clone_format)
             with nothing_left(tenant.site):
                 [root] = (each["status"] for each in back_up(tenant) if "rootDiskOf" in each["spec"]["source"])
-            assert was_direct_snapshot(rig, root["backupID"])
-            assert pools(rig) == before
+            assert was_direct_snapshot(test_env, root["backupID"])
+            assert pools(test_env) == before
             stored_bytes.append(root["progress"]["bytesStored"])
         print(f"the backups of the root disk stored {stored_bytes} bytes")
         assert stored_bytes[1] < 0.05 * stored_bytes[0]
         assert (old.read()["status"], old.images_requested()) == ("ACTIVE", 2)
         assert old.files("found") == {}, "it has not rebooted"
 
-    at_b = Tenant(rig, "b", tmp_path / "b", tenant.prefix)
+    at_b = Tenant(test_env, "b", tmp_path / "b", tenant.prefix)
     new = Guest(at_b.site, NAME)
     with Networks(at_b.connection) as made:
         network_id = made.network("lan")

@@ -74,7 +74,7 @@ class StandbySites:
     def _serve(self, site, home, settings, at_end, /, **bank):
         self.furnish(site, home, **bank)
         operator = site.operator({**settings, "CINDERBANK_NAMESPACES": home.name})
-        operator.log = site.stage.rig.log(f"operator-{home.name}")
+        operator.log = site.stage.test_env.log(f"operator-{home.name}")
         operator.start()
         at_end.callback(operator.stop)
         at_end.callback(home.run, "delete", "vsb,vbp,vrs,vbk", "--all", "--timeout=120s")
@@ -95,7 +95,7 @@ class StandbySites:
                 (offsets[len(self.runs)], bytes(MIB)),
             ]
             pieces.append((self.rng.randrange(1024) * MIB, self.rng.randbytes(MIB)))
-            self.a.stage.rig.site("a").write_volume(volume_id, pieces)
+            self.a.stage.test_env.site("a").write_volume(volume_id, pieces)
 
     def back_up(self):
         trigger, earlier = str(len(self.runs)), children(self.source)
@@ -132,7 +132,9 @@ class StandbySites:
 
     def tamper(self, volume_id):
         self.b.cloud.attach(volume_id)
-        self.b.stage.rig.site(self.b.letter).write_volume(volume_id, [(self.rng.randrange(GIB - 9), b"a stranger")])
+        self.b.stage.test_env.site(self.b.letter).write_volume(
+            volume_id, [(self.rng.randrange(GIB - 9), b"a stranger")]
+        )
         self.b.cloud.detach(volume_id)
 
     def kill_jobs(self):
@@ -191,7 +193,7 @@ def test_an_extension_an_expired_base_and_foreign_writes(sites):
     until(
         lambda: (cloud.volume(data).size, cloud.volume(data).status) == (2, "available"), LIMIT_SECONDS, "the extension"
     )
-    sites.a.stage.rig.site("a").write_volume(data, [(2 * GIB - 3, b"end")])
+    sites.a.stage.test_env.site("a").write_volume(data, [(2 * GIB - 3, b"end")])
     sites.back_up()
     assert sites.compared_all() == {False}
 

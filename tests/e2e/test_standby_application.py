@@ -104,7 +104,7 @@ def delete_standby_with_volumes(shop, name):
 
 def wait_for_standby(shops):
     """Waits until the standby at B has A's last run."""
-    oldest = f"{min(map(shops.first.snapshot_time, shops.first.claims)):%FT%TZ}"
+    oldest = f"{min(map(shops.first.snapshot_time, shops.first.pvcs)):%FT%TZ}"
     shops.second.home.wait(
         "vsb",
         "site-a",
@@ -120,9 +120,9 @@ def site_a_killed(stage):
     nova-compute stays, because it holds the loop devices of the node's disks. The kernel would give their numbers to
     volumes of B, and A's node would mount those after its restart.
     """
-    for name in stage.rig.supervisor.recorded():
+    for name in stage.test_env.supervisor.recorded():
         if name.startswith(("site-a.", "cluster-a.")) and name != "site-a.nova-compute":
-            stage.rig.supervisor.kill(name)
+            stage.test_env.supervisor.kill(name)
     try:
         yield
     finally:

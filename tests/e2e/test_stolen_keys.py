@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank.format.crypto import encode_kek
 from tests.contract.bank.conftest import ready
-from tests.environment import s3 as rig_s3
+from tests.environment import s3 as env_s3
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK
 from tests.fixtures.cloud import Content, until
@@ -58,7 +58,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
-@pytest.mark.parametrize("name", [rig_s3.MINIO, rig_s3.RADOSGW])
+@pytest.mark.parametrize("name", [env_s3.MINIO, env_s3.RADOSGW])
 def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     bucket, keys, site, young = aged_bank(
         ready(name), chunks=1020, old=8, young=3, is_encrypted=is_encrypted, seconds=45

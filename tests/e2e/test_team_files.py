@@ -12,7 +12,7 @@ import pytest
 from cinderbank.client.files.manifests import DEADLINE_SECONDS, JOB_LABEL
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, bucket, unique, volume_id  # noqa: F401 - a fixture
 from tests.e2e.test_pods import in_pod, pod
-from tests.e2e.test_pvcs import STORAGE_CLASS, claim, gone_from_cinder
+from tests.e2e.test_pvcs import STORAGE_CLASS, gone_from_cinder, pvc_manifest
 from tests.fixtures.cloud import until
 from tests.fixtures.cluster_bank import CREATE, administrator, limited_to, team_member
 from tests.fixtures.docs import block_under
@@ -47,7 +47,7 @@ def deploy_restricted(site, home):
     workload["spec"]["securityContext"] = identity | {"seccompProfile": {"type": "RuntimeDefault"}}
     [container] = workload["spec"]["containers"]
     container["securityContext"] = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
-    home.apply(STORAGE_CLASS, namespace, claim("data", "cinder"))
+    home.apply(STORAGE_CLASS, namespace, pvc_manifest("data", "cinder"))
     until(lambda: home.get("serviceaccount", "default"), LIMIT_SECONDS, "the ServiceAccount of the Pod")
     home.apply(workload)
 
@@ -104,13 +104,13 @@ def test_a_team_gets_an_earlier_file_and_a_killed_command_leaves_nothing(stage, 
         home.wait("bank", "cluster", lambda it: it.get("status", {}).get("bankID"), seconds=LIMIT_SECONDS)
         team = team_member(site, home.name, tmp_path / "team")
         team.runs(BACK_UP)
-        last_night = datetime.now(UTC)
+        last_day = datetime.now(UTC)
         today = write_files(home)
         team.runs(BACK_UP)
         before = inventory(site, home)
 
         began_at = time.monotonic()
-        output = team.runs(GET.replace("yesterday 18:00", f"{last_night:%FT%TZ}"))
+        output = team.runs(GET.replace("yesterday 18:00", f"{last_day:%FT%TZ}"))
         print(f"files get by a team, from a volume of 1 GiB: {time.monotonic() - began_at:.0f} s")
         assert digests_in(team.folder / "found") == yesterday != today
         assert len(yesterday) == 3 and "as user 1234:1234" in output

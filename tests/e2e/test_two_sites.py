@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running, SiteNamespaces
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 from tests.soak.two_sites import soak
 
 pytestmark = [pytest.mark.timeout(0), pytest.mark.nightly]
@@ -16,7 +16,7 @@ SEED = int(os.environ.get("CINDERBANK_TWO_SITES_SEED", "1"))
 
 
 def test_nothing_is_lost_and_nothing_of_the_other_is_touched(
-    scene: SiteNamespaces, a: Running, b: Running, stage: RealServices, tmp_path: Path
+    scene: SiteNamespaces, a: Running, b: Running, stage: RealSites, tmp_path: Path
 ) -> None:
     sites = {"a": (a.site, scene.at_a), "b": (b.site, scene.at_b)}
     soak(stage, sites, scene.prefix, tmp_path, seconds=SECONDS, seed=SEED)

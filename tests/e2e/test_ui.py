@@ -16,13 +16,13 @@ from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
 from tests.environment import apt, kubernetes
 from tests.environment.cluster import Cluster
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 from tests.fakes.small_cloud import SmallCloud
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import Content, until
 from tests.fixtures.namespace import GROUP, Namespace, Object
 from tests.fixtures.person import Person
-from tests.fixtures.site import RealServices, backup
+from tests.fixtures.site import RealSites, backup
 from tests.ui import samples
 from tests.ui.api_server import API_SERVER, api_server
 from tests.ui.browser import PACKAGES, Browser
@@ -30,8 +30,8 @@ from tests.ui.command import command, store, user
 
 
 @pytest.fixture
-def browser(stage: RealServices) -> Iterator[Browser]:
-    apt.ensure(stage.rig, PACKAGES)
+def browser(stage: RealSites) -> Iterator[Browser]:
+    apt.ensure(stage.test_env, PACKAGES)
     found = Browser()
     found.screen(1060, 965)
     yield found
@@ -39,13 +39,13 @@ def browser(stage: RealServices) -> Iterator[Browser]:
 
 
 @pytest.fixture(scope="module")
-def own(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
-    with api_server(tmp_path_factory.mktemp("ui")) as rig:
-        yield rig
+def own(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealEnvironment]:
+    with api_server(tmp_path_factory.mktemp("ui")) as test_env:
+        yield test_env
 
 
 @pytest.fixture(scope="module")
-def cluster(own: Rig) -> Cluster:
+def cluster(own: RealEnvironment) -> Cluster:
     found = kubernetes.cluster(own, "a")
     for name in ("shop", "hostile"):
         found.run_kubectl("create", "namespace", name)
@@ -290,7 +290,7 @@ def test_after_a_failback_each_superseded_volume_has_one_line(browser: Browser, 
 
 
 @pytest.mark.nightly
-def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, own: Rig) -> None:
+def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, own: RealEnvironment) -> None:
     with command(cluster.kubeconfig) as ui:
         browser.driver.get(ui.link())
         browser.wait("orders-db", "#volumes")
@@ -322,7 +322,7 @@ def test_a_team_sees_the_verdicts_of_the_operator(browser: Browser, cluster: Clu
     bank["status"]["counts"] = {"backups": 1, "stored": "4.0 MiB"}
     bank["spec"]["validation"] = {"interval": "6h"}
     path = store(cluster, "team", bank)
-    for each in (samples.policy({"orders": 2}, volumesCovered=1), samples.made("orders", 2, claim="orders")):
+    for each in (samples.policy({"orders": 2}, volumesCovered=1), samples.made("orders", 2, pvc="orders")):
         store(cluster, "team", each)
     with command(user(cluster, "team", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.screen(1060, 1250)
@@ -498,10 +498,10 @@ def test_a_policy_is_changed_and_another_site_plans_from_the_bank(
 
 
 @pytest.mark.nightly
-def test_a_claim_is_rolled_back(browser: Browser, a: Running) -> None:
+def test_a_pvc_is_rolled_back(browser: Browser, a: Running) -> None:
     """Its PersistentVolume is written by hand, so that no CSI driver is needed."""
     a.site.install_persistent_volumes()
-    a.site.allow_replacing_claims()
+    a.site.allow_replacing_pvcs()
     namespace = a.namespace("rollback")
     a.site.furnish(namespace, prefix=namespace.name)
     old_id = a.site.make_volume("orders", Content(size_gib=1, used_mib=16))
@@ -516,7 +516,7 @@ def test_a_claim_is_rolled_back(browser: Browser, a: Running) -> None:
     namespace.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}))
     namespace.wait_phase("vbk", "data", "Completed", seconds=600)
     backed_up = a.site.volume_sha256(old_id)
-    a.site.stage.rig.site("a").write_volume(old_id, [(0, b"a mistake")])
+    a.site.stage.test_env.site("a").write_volume(old_id, [(0, b"a mistake")])
 
     browser.screen(900, 640)
     with command(user(a.site.cluster, namespace.name, "view", "cinderbank-view", "cinderbank-edit")) as ui:

@@ -21,7 +21,7 @@ from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
 from tests.fixtures.backed_up import back_up_image
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Namespace, secret
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 from tests.ui import samples
 from tests.ui.api_server import api_server
 from tests.ui.browser import PACKAGES, Browser
@@ -41,7 +41,7 @@ FILES = {
 
 @pytest.fixture
 def browser(tmp_path: Path) -> Iterator[Browser]:
-    apt.ensure(required_rig(), PACKAGES)
+    apt.ensure(required_test_env(), PACKAGES)
     found = Browser()
     found.screen(1060, 760)
     found.driver.execute_cdp_cmd(
@@ -53,8 +53,8 @@ def browser(tmp_path: Path) -> Iterator[Browser]:
 
 @pytest.fixture
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with api_server(tmp_path_factory.mktemp("ui")) as rig:
-        found = kubernetes.cluster(rig, "a")
+    with api_server(tmp_path_factory.mktemp("ui")) as test_env:
+        found = kubernetes.cluster(test_env, "a")
         found.run_kubectl("create", "namespace", "shop")
         yield found
 

@@ -34,7 +34,7 @@ class Overview:
         }
 
     def save(self, name: str) -> None:
-        self.browser.save_at_both_sizes(self.running.site.stage.rig.state / "pictures" / f"overview-{name}")
+        self.browser.save_at_both_sizes(self.running.site.stage.test_env.state / "pictures" / f"overview-{name}")
 
     def wait_for_states(self, **states: str) -> None:
         """Wait until the list of volumes has exactly one row for each of the three, with this state."""

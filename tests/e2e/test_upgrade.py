@@ -68,7 +68,7 @@ def test_the_operator_is_replaced_during_an_update_of_a_standby(stage, gate, tmp
         found.apply("backup", source={"volumeID": source})
         found.completed("vbk", "db")
         standby_volume = found.apply_standby()["volumeID"]
-        stage.rig.site("a").write_volume(source, [(0, b"changed")])
+        stage.test_env.site("a").write_volume(source, [(0, b"changed")])
         with gate.holding(Hold("GET", "/chunks/")) as read:
             found.apply("backup", "second", source={"volumeID": source}, incremental="Full")
             backup_id = found.completed("vbk", "second")["backupID"]

@@ -25,13 +25,13 @@ from tests.fixtures.cloud import Content, until
 from tests.fixtures.docs import blocks, shell
 from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 
 class LocalShell:
     """A folder with a bank file, and a volume at site A. `name` is that of the volume and of the bank."""
 
-    def __init__(self, folder: Path, stage: RealServices, gate: Gate) -> None:
+    def __init__(self, folder: Path, stage: RealSites, gate: Gate) -> None:
         self.folder, self.gate = folder, gate
         self.a, self.b = stage.site("a"), stage.site("b")
         self.name = f"shell-{os.urandom(3).hex()}"
@@ -101,7 +101,7 @@ def ended(process: subprocess.Popen[str], code: int) -> tuple[str, str]:
 
 
 @pytest.fixture
-def sh(tmp_path: Path, stage: RealServices, gate: Gate) -> Iterator[LocalShell]:
+def sh(tmp_path: Path, stage: RealSites, gate: Gate) -> Iterator[LocalShell]:
     found = LocalShell(tmp_path, stage, gate)
     yield found
     left = found.left()
@@ -171,11 +171,9 @@ def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Local
 
 
 @pytest.mark.nightly
-def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(
-    sh: LocalShell, stage: RealServices
-) -> None:
-    rights = {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": ["arn:aws:s3:::*"]}
-    keys = s3.restricted_keys(s3.store(stage.rig, s3.MINIO), {"Version": "2012-10-17", "Statement": [rights]})
+def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh: LocalShell, stage: RealSites) -> None:
+    permissions = {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": ["arn:aws:s3:::*"]}
+    keys = s3.restricted_keys(s3.store(stage.test_env, s3.MINIO), {"Version": "2012-10-17", "Statement": [permissions]})
     BankShell(sh.folder / "reader", stage.environment, sh.name, "site-a", keys=keys)
     with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)) as process:
         process.terminate()

@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, volume_id
-from tests.e2e.test_pvcs import STORAGE_CLASS, claim
+from tests.e2e.test_pvcs import STORAGE_CLASS, pvc_manifest
 from tests.environment.up import up
 from tests.fixtures.cloud import MIB, until
 from tests.fixtures.cluster_bank import User
@@ -28,7 +28,7 @@ STATEFUL_SET: Object = {
             "metadata": {"labels": LABELS},
             "spec": {"schedulerName": "nobody", "containers": [{"name": "db", "image": "localhost/none"}]},
         },
-        "volumeClaimTemplates": [claim("table", "cinder")],
+        "volumeClaimTemplates": [pvc_manifest("table", "cinder")],
     },
 }
 TEAM_POLICY: Object = {
@@ -46,10 +46,10 @@ def administrator(site: RealSite, folder: Path, namespaces: list[str], **variabl
     system = site.namespace(OPERATOR_NAMESPACE)
     site.install()
     site.install_persistent_volumes()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     system.run("apply", "--server-side", "-f", str(ROOT / "deploy/cluster-banks.yaml"))
     system.apply(STORAGE_CLASS)
-    auth_url = site.stage.rig.site(site.letter).auth_url
+    auth_url = site.stage.test_env.site(site.letter).auth_url
     # Flux looks every five seconds, so it still sees each state that lasts until a retry.
     operator = site.operator({"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_BLOCKED_RETRY_SECONDS": "15"})
     with ExitStack() as at_end:
@@ -68,7 +68,7 @@ def write_data(site: RealSite, home: Namespace, *pvcs: str) -> dict[str, str]:
     for name in pvcs:
         found = volume_id(home, name)
         until(lambda it=found: site.cloud.volume(it).status == "available", LIMIT_SECONDS, f"the volume of {name}")
-        site.stage.rig.site(site.letter).write_volume(found, [(MIB, os.urandom(MIB))])
+        site.stage.test_env.site(site.letter).write_volume(found, [(MIB, os.urandom(MIB))])
     return digests(site, home, *pvcs)
 
 

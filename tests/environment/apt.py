@@ -16,7 +16,7 @@ from tests.environment.locks import exclusive
 from tests.environment.part import Part
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 ALWAYS = ("openssl", "curl", "qemu-utils", "mariadb-server", "rabbitmq-server")
 PROMETHEUS = ("prometheus",)
@@ -56,32 +56,32 @@ def for_venv() -> tuple[str, ...]:
     return ("python3-venv",) if debians_own and find_spec("ensurepip") is None else ()
 
 
-def ensure(rig: Rig, packages: Iterable[str]) -> None:
+def ensure(test_env: RealEnvironment, packages: Iterable[str]) -> None:
     """Installs what is missing of the packages; raises InstallFailed with the way out."""
     wanted = list(packages)
     if not missing(wanted) and not _policy_is_ours():
         return
     # The file lock is apt-get's too, so that one that outlives a killed `up` is waited for. The
     # other one is for our threads, of which one waiting for the other is nothing to speak of.
-    with _turn, exclusive(rig.cache / "apt.lock", "Debian packages", rig.say) as lock:
+    with _turn, exclusive(test_env.cache / "apt.lock", "Debian packages", test_env.say) as lock:
         lacking = missing(wanted)
         made = _policy_is_ours()
         try:
             if lacking:
                 made = made or _forbid_starts()
-                _install(rig, lacking, lock)
+                _install(test_env, lacking, lock)
         finally:
             if made:
                 POLICY_FILE.unlink(missing_ok=True)
 
 
-def unpack(rig: Rig, packages: Iterable[str], is_wanted: Callable[[str], bool], folder: Path) -> None:
+def unpack(test_env: RealEnvironment, packages: Iterable[str], is_wanted: Callable[[str], bool], folder: Path) -> None:
     """Unpacks the packages into `folder`, with the wanted ones of those that they depend on, installed here or not.
 
     Nothing is installed, and no script of a package runs.
     """
-    with _turn, exclusive(rig.cache / "apt.lock", "Debian packages", rig.say) as lock:
-        _update(rig.log("apt"), lock)
+    with _turn, exclusive(test_env.cache / "apt.lock", "Debian packages", test_env.say) as lock:
+        _update(test_env.log("apt"), lock)
     on_an_empty_machine = ("-o", f"Dir::State::status={os.devnull}", "-o", "Dir::Cache::pkgcache=")
     plan = run("apt-get", *on_an_empty_machine, "--simulate", "--no-install-recommends", "install", *packages)
     names = filter(is_wanted, re.findall(r"^Inst (\S+)", plan, re.MULTILINE))
@@ -96,9 +96,9 @@ def _policy_is_ours() -> bool:
     return POLICY_FILE.exists() and POLICY_FILE.read_text(errors="replace") == POLICY
 
 
-def _install(rig: Rig, packages: list[str], lock: int) -> None:
-    rig.say(f"installing Debian packages: {' '.join(packages)}")
-    log = rig.log("apt")
+def _install(test_env: RealEnvironment, packages: list[str], lock: int) -> None:
+    test_env.say(f"installing Debian packages: {' '.join(packages)}")
+    log = test_env.log("apt")
     log.parent.mkdir(parents=True, exist_ok=True)
     # Ends what a killed installation has begun; nothing at all on a sound machine.
     _logged(log, lock, ["dpkg", "--configure", "-a"], timeout_seconds=600)
@@ -138,29 +138,29 @@ def _logged(log: Path, lock: int, command: list[str], timeout_seconds: float) ->
         raise InstallFailed(f"{' '.join(command[:2])} failed (all of it: {log})\n{last}")
 
 
-def prepare_venv(rig: Rig) -> None:
+def prepare_venv(test_env: RealEnvironment) -> None:
     """The small package that others wait for comes before the large ones."""
-    ensure(rig, for_venv())
+    ensure(test_env, for_venv())
 
 
-def prepare_packages(rig: Rig) -> None:
+def prepare_packages(test_env: RealEnvironment) -> None:
     """All packages; where Ceph's cannot be had, the rig goes on with NFS at both sites."""
-    ensure(rig, ALWAYS)
-    wanted = {site: rig.backend(site) for site in ("a", "b")}
+    ensure(test_env, ALWAYS)
+    wanted = {site: test_env.backend(site) for site in ("a", "b")}
     if "rbd" in wanted.values():
         try:
-            ensure(rig, CEPH)
+            ensure(test_env, CEPH)
         except InstallFailed as error:
-            if rig.backends_kept:
+            if test_env.backends_kept:
                 raise
-            rig.say(f"Ceph cannot be installed, both sites get NFS instead. {error}")
+            test_env.say(f"Ceph cannot be installed, both sites get NFS instead. {error}")
             wanted = dict.fromkeys(wanted, "nfs")
-    if not rig.backends_kept:
-        rig.keep_backends(wanted)
+    if not test_env.backends_kept:
+        test_env.keep_backends(wanted)
 
 
-def announce(rig: Rig) -> list[str]:
-    wanted = ALWAYS + (CEPH if "rbd" in [rig.backend(s) for s in ("a", "b")] else ())
+def announce(test_env: RealEnvironment) -> list[str]:
+    wanted = ALWAYS + (CEPH if "rbd" in [test_env.backend(s) for s in ("a", "b")] else ())
     lacking = missing([*for_venv(), *wanted])
     return [f"Debian packages, 1 minute: {' '.join(lacking)}"] if lacking else []
 
@@ -174,7 +174,7 @@ def promtool() -> Part:
     """For the tests of the alerts. Debian's package has it, conda-forge's has not."""
     return Part(
         "promtool",
-        before_start=lambda rig: ensure(rig, PROMETHEUS),
-        announce=lambda rig: [f"Debian packages: {' '.join(PROMETHEUS)}"] if missing(PROMETHEUS) else [],
+        before_start=lambda test_env: ensure(test_env, PROMETHEUS),
+        announce=lambda test_env: [f"Debian packages: {' '.join(PROMETHEUS)}"] if missing(PROMETHEUS) else [],
         optional=True,
     )

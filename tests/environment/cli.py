@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 
 def main(words: list[str]) -> int:
@@ -76,51 +76,51 @@ def _down(_choice: argparse.Namespace) -> None:
 
 def _status(choice: argparse.Namespace) -> int:
     """0 when an `up` has come to its end and all that it started still runs, else 1."""
-    from tests.environment.rig import Rig, RigIsDown
+    from tests.environment.real_environment import EnvironmentIsDown, RealEnvironment
 
     try:
-        rig = Rig.open()
-    except RigIsDown as error:
+        test_env = RealEnvironment.open()
+    except EnvironmentIsDown as error:
         if not choice.quiet:
             print(error)
         return 1
     if not choice.quiet:
-        _print_status(rig)
-    return 0 if rig.is_up else 1
+        _print_status(test_env)
+    return 0 if test_env.is_up else 1
 
 
-def _print_status(rig: Rig) -> None:
-    for part in rig.parts:
-        for service in part.services(rig):
-            pid = rig.supervisor.pid(service.name)
+def _print_status(test_env: RealEnvironment) -> None:
+    for part in test_env.parts:
+        for service in part.services(test_env):
+            pid = test_env.supervisor.pid(service.name)
             what = "down" if pid is None else "ready" if service.ready() else "not ready"
             ports = ",".join(map(str, service.ports))
             print(f"{service.name:36} {what:10} {pid or '':>8} {ports:>18}  {service.log}")
 
 
 def _start(choice: argparse.Namespace) -> None:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
-    rig = Rig.open()
-    new = rig.supervisor.start(choice.name)
-    seconds = rig.supervisor.wait_ready(choice.name)
+    test_env = RealEnvironment.open()
+    new = test_env.supervisor.start(choice.name)
+    seconds = test_env.supervisor.wait_ready(choice.name)
     print(f"{choice.name} is ready ({seconds:.1f} s)" if new else f"{choice.name} runs already")
 
 
 def _stop(choice: argparse.Namespace) -> None:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
-    Rig.open().supervisor.stop(choice.name)
+    RealEnvironment.open().supervisor.stop(choice.name)
 
 
 def _kill(choice: argparse.Namespace) -> None:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
-    Rig.open().supervisor.kill(choice.name)
+    RealEnvironment.open().supervisor.kill(choice.name)
 
 
 def _env(_choice: argparse.Namespace) -> None:
     from tests.environment import environment
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
-    print(environment.write(Rig.open()))
+    print(environment.write(RealEnvironment.open()))

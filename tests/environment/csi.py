@@ -18,7 +18,7 @@ from tests.environment.service import Service
 
 if TYPE_CHECKING:
     from tests.environment.openstack.site import OpenStackSite
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "csi"
 PROGRAMS = (gobuild.CINDER_CSI, gobuild.CSI_PROVISIONER)
@@ -35,26 +35,26 @@ bs-version = v3
 """
 
 
-def announce(rig: Rig, programs: Sequence[gobuild.Program] = PROGRAMS) -> list[str]:
+def announce(test_env: RealEnvironment, programs: Sequence[gobuild.Program] = PROGRAMS) -> list[str]:
     return [
-        f"{', '.join(program.packages)} from Go modules, into {rig.cache}"
+        f"{', '.join(program.packages)} from Go modules, into {test_env.cache}"
         for program in programs
-        if not gobuild.is_built(program, rig.cache)
+        if not gobuild.is_built(program, test_env.cache)
     ]
 
 
-def build(rig: Rig, programs: Sequence[gobuild.Program]) -> None:
+def build(test_env: RealEnvironment, programs: Sequence[gobuild.Program]) -> None:
     """Builds what is not built, and links it into .rig/bin."""
     for program in programs:
-        built = gobuild.build(program, rig.cache, rig.say)
+        built = gobuild.build(program, test_env.cache, test_env.say)
         for binary in program.packages:
-            wheels.link(built / binary, rig.state / "bin")
+            wheels.link(built / binary, test_env.state / "bin")
 
 
-def before_start(rig: Rig) -> None:
+def before_start(test_env: RealEnvironment) -> None:
     """Each site's settings have its application credential in them."""
-    build(rig, PROGRAMS)
-    for site in rig.sites:
+    build(test_env, PROGRAMS)
+    for site in test_env.sites:
         folder = _folder(site)
         folder.mkdir(exist_ok=True)
         credential = site.projects[seed.PROJECTS[site.letter][0]]
@@ -63,19 +63,19 @@ def before_start(rig: Rig) -> None:
         target.write_text(CLOUD_CONF.format(auth_url=site.auth_url, region=site.region, **credential))
 
 
-def services(rig: Rig) -> list[Service]:
-    return [service for site in rig.sites for service in (_driver(site), _provisioner(site))]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [service for site in test_env.sites for service in (_driver(site), _provisioner(site))]
 
 
-def start(rig: Rig) -> None:
+def start(test_env: RealEnvironment) -> None:
     """Drivers first: a provisioner that finds no socket gives up."""
-    names = [service.name for service in services(rig)]
+    names = [service.name for service in services(test_env)]
     for binary in (".cinder-csi-plugin", ".csi-provisioner"):
         step = [name for name in names if name.endswith(binary)]
         for name in step:
-            rig.supervisor.start(name)
+            test_env.supervisor.start(name)
         for name in step:
-            rig.wait_ready(name)
+            test_env.wait_ready(name)
 
 
 def part() -> Part:
@@ -91,7 +91,7 @@ def part() -> Part:
 
 
 def _folder(site: OpenStackSite) -> Path:
-    return site.rig.state / f"csi-{site.letter}"
+    return site.test_env.state / f"csi-{site.letter}"
 
 
 def _driver(site: OpenStackSite) -> Service:
@@ -114,14 +114,14 @@ def _provisioner(site: OpenStackSite) -> Service:
 
 def sidecar(site: OpenStackSite, kind: str, *arguments: str) -> Service:
     """external-provisioner or external-attacher, connected to the site's driver."""
-    rig = site.rig
-    port = rig.ports[f"csi-{site.letter}.{kind}"]
+    test_env = site.test_env
+    port = test_env.ports[f"csi-{site.letter}.{kind}"]
     metrics = f"http://127.0.0.1:{port}/metrics"
     return _service(
         site,
         f"csi-{kind}",
         f"--csi-address={_folder(site) / 'csi.sock'}",
-        f"--kubeconfig={kubernetes.cluster(rig, site.letter).kubeconfig}",
+        f"--kubeconfig={kubernetes.cluster(test_env, site.letter).kubeconfig}",
         *arguments,
         f"--http-endpoint=127.0.0.1:{port}",
         port=port,
@@ -133,7 +133,7 @@ def _service(
     site: OpenStackSite, binary: str, *arguments: str, ready: Callable[[], bool], port: int | None = None
 ) -> Service:
     name = f"csi-{site.letter}.{binary}"
-    state = site.rig.state
+    state = site.test_env.state
     return Service(
         name=name,
         argv=(str(state / "bin" / binary), *arguments),

@@ -18,7 +18,7 @@ from tests.environment.service import Service, ServiceFailed
 
 if TYPE_CHECKING:
     from tests.environment.openstack.site import OpenStackSite
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "devices"
 DRIVER = "cinder.csi.openstack.org"
@@ -45,41 +45,41 @@ def server_id(site: OpenStackSite) -> str:
     return nova.server(site, seed.PROJECTS[site.letter][0], "node")
 
 
-def announce(rig: Rig) -> list[str]:
-    return csi.announce(rig, PROGRAMS) + node.announce(rig)
+def announce(test_env: RealEnvironment) -> list[str]:
+    return csi.announce(test_env, PROGRAMS) + node.announce(test_env)
 
 
-def before_start(rig: Rig) -> None:
-    apt.ensure(rig, ("iproute2", "e2fsprogs"))
-    csi.build(rig, PROGRAMS)
-    for site in rig.sites:
-        node.before_start(rig, site.letter)
+def before_start(test_env: RealEnvironment) -> None:
+    apt.ensure(test_env, ("iproute2", "e2fsprogs"))
+    csi.build(test_env, PROGRAMS)
+    for site in test_env.sites:
+        node.before_start(test_env, site.letter)
     with ThreadPoolExecutor() as pool:
-        list(pool.map(_make_server, rig.sites))
+        list(pool.map(_make_server, test_env.sites))
 
 
-def services(rig: Rig) -> list[Service]:
+def services(test_env: RealEnvironment) -> list[Service]:
     """Without the node of site A, which the part `node` lists."""
-    attachers = [csi.sidecar(site, "attacher", "--timeout=3m", "--default-fstype=ext4") for site in rig.sites]
-    return attachers + node.services(rig, "b")
+    attachers = [csi.sidecar(site, "attacher", "--timeout=3m", "--default-fstype=ext4") for site in test_env.sites]
+    return attachers + node.services(test_env, "b")
 
 
-def start(rig: Rig) -> None:
-    start_all(rig, node.services(rig) + services(rig))
+def start(test_env: RealEnvironment) -> None:
+    start_all(test_env, node.services(test_env) + services(test_env))
     deadline = time.monotonic() + REGISTRATION_TIMEOUT_SECONDS
-    for cluster in kubernetes.clusters(rig):
+    for cluster in kubernetes.clusters(test_env):
         while DRIVER not in json.dumps(cluster.request("GET", "/apis/storage.k8s.io/v1/csinodes")):
             if time.monotonic() > deadline:
-                raise ServiceFailed(f"the CSI driver has not registered. Log: {rig.log(f'{cluster.name}.node')}")
+                raise ServiceFailed(f"the CSI driver has not registered. Log: {test_env.log(f'{cluster.name}.node')}")
             time.sleep(0.5)
 
 
-def remove(rig: Rig) -> None:
+def remove(test_env: RealEnvironment) -> None:
     """End the nodes and the driver, and replace both clusters by empty ones. Nova keeps running."""
-    for service in services(rig) + csi.services(rig):
-        rig.supervisor.kill(service.name)
-    for site in rig.sites:
-        node.remove(rig, site.letter)
+    for service in services(test_env) + csi.services(test_env):
+        test_env.supervisor.kill(service.name)
+    for site in test_env.sites:
+        node.remove(test_env, site.letter)
         site.admin.call("DELETE", f"{site.compute_url}/servers/{server_id(site)}")
 
 
@@ -88,11 +88,11 @@ def part() -> Part:
 
 
 def _make_server(site: OpenStackSite) -> None:
-    cluster = kubernetes.cluster(site.rig, site.letter)
+    cluster = kubernetes.cluster(site.test_env, site.letter)
     folder = node.server_folder(cluster)
     if (folder / "disks").exists():
         return
-    site.rig.supervisor.kill(f"{cluster.name}.{node.NAME}")  # it looks for the folder when it boots
+    site.test_env.supervisor.kill(f"{cluster.name}.{node.NAME}")  # it looks for the folder when it boots
     cluster.run_kubectl("apply", "--server-side", "-f", "-", stdin=json.dumps(CSI_DRIVER))
     server = server_id(site)
     metadata = folder / "openstack" / "latest" / "meta_data.json"

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 HEAD = """\
 # The test rig of this clone. For a shell:  set -a; . {path}; set +a
@@ -24,19 +24,19 @@ TAIL = """
 """
 
 
-def write(rig: Rig) -> Path:
+def write(test_env: RealEnvironment) -> Path:
     """Composes the file from what every part says of itself; readable by its owner only."""
-    path = rig.state / "env"
+    path = test_env.state / "env"
     lines = [HEAD.format(path=path)]
-    for part in rig.parts:
-        variables = part.environment(rig)
+    for part in test_env.parts:
+        variables = part.environment(test_env)
         if variables:
             lines.append(f"\n# {part.name}\n")
         for name, (value, remark) in variables.items():
             if remark:
                 lines.append(f"# {remark}\n")
             lines.append(f"{name}={shlex.quote(value)}\n")
-    lines.append(TAIL.format(state=rig.state))
+    lines.append(TAIL.format(state=test_env.state))
     aside = path.with_name("env.new")
     aside.touch(mode=0o600)
     aside.write_text("".join(lines))

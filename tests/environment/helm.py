@@ -15,15 +15,15 @@ from tests.environment.part import Part
 from tests.environment.paths import cache
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 
-def announce(rig: Rig) -> list[str]:
-    return [] if shutil.which("helm") else conda.announce(rig.cache, conda.HELM)
+def announce(test_env: RealEnvironment) -> list[str]:
+    return [] if shutil.which("helm") else conda.announce(test_env.cache, conda.HELM)
 
 
-def prepare(rig: Rig) -> None:
-    wheels.link(helm(rig.say), rig.state / "bin")
+def prepare(test_env: RealEnvironment) -> None:
+    wheels.link(helm(test_env.say), test_env.state / "bin")
 
 
 def part() -> Part:

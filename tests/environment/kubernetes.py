@@ -16,7 +16,7 @@ from tests.environment.part import Environment
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 SITES = ("a", "b")
 PROGRAMS = {
@@ -28,50 +28,52 @@ PROGRAMS = {
 ISSUER = "https://kubernetes.default.svc"
 
 
-def cluster(rig: Rig, site: str) -> Cluster:
+def cluster(test_env: RealEnvironment, site: str) -> Cluster:
     """The cluster of site "a" or "b"."""
-    return Cluster(site, rig.state, rig.ports)
+    return Cluster(site, test_env.state, test_env.ports)
 
 
-def clusters(rig: Rig) -> list[Cluster]:
-    return [cluster(rig, site) for site in SITES]
+def clusters(test_env: RealEnvironment) -> list[Cluster]:
+    return [cluster(test_env, site) for site in SITES]
 
 
-def announce(rig: Rig) -> list[str]:
-    return conda.announce(rig.cache, *PROGRAMS)
+def announce(test_env: RealEnvironment) -> list[str]:
+    return conda.announce(test_env.cache, *PROGRAMS)
 
 
-def before_start(rig: Rig) -> None:
+def before_start(test_env: RealEnvironment) -> None:
     """Services start what is linked in .rig/bin."""
     for requirement, binaries in PROGRAMS.items():
-        conda.link(requirement, binaries, rig.cache, rig.state / "bin", rig.say)
-    for each in clusters(rig):
+        conda.link(requirement, binaries, test_env.cache, test_env.state / "bin", test_env.say)
+    for each in clusters(test_env):
         each.prepare()
 
 
-def services(rig: Rig) -> list[Service]:
+def services(test_env: RealEnvironment) -> list[Service]:
     return [
-        service for each in clusters(rig) for service in (_etcd(each), _api_server(each), _controller_manager(each))
+        service
+        for each in clusters(test_env)
+        for service in (_etcd(each), _api_server(each), _controller_manager(each))
     ]
 
 
-def start(rig: Rig) -> None:
+def start(test_env: RealEnvironment) -> None:
     """In two steps: a controller manager that finds no API server for 10 s gives up."""
     later = ".kube-controller-manager"
-    names = [service.name for service in services(rig)]
+    names = [service.name for service in services(test_env)]
     for step in (
         [name for name in names if not name.endswith(later)],
         [name for name in names if name.endswith(later)],
     ):
         for name in step:
-            rig.supervisor.start(name)
+            test_env.supervisor.start(name)
         for name in step:
-            rig.wait_ready(name)
+            test_env.wait_ready(name)
 
 
-def environment(rig: Rig) -> Environment:
-    found = {"KUBECTL": (str(rig.state / "bin" / "kubectl"), "of the clusters' own version")}
-    for each in clusters(rig):
+def environment(test_env: RealEnvironment) -> Environment:
+    found = {"KUBECTL": (str(test_env.state / "bin" / "kubectl"), "of the clusters' own version")}
+    for each in clusters(test_env):
         remark = f"administrator of the cluster of site {each.site}, {each.server}"
         found[f"KUBECONFIG_{each.site.upper()}"] = (str(each.kubeconfig), remark)
     return found

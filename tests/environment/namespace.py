@@ -11,7 +11,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "namespace"
 
@@ -41,27 +41,27 @@ exec sleep infinity
 """
 
 
-def folder(rig: Rig) -> Path:
-    return rig.state / "namespace"
+def folder(test_env: RealEnvironment) -> Path:
+    return test_env.state / "namespace"
 
 
-def etc_ceph(rig: Rig) -> Path:
+def etc_ceph(test_env: RealEnvironment) -> Path:
     """What processes in the namespace see as /etc/ceph."""
-    return folder(rig) / "etc-ceph"
+    return folder(test_env) / "etc-ceph"
 
 
-def services(rig: Rig) -> list[Service]:
+def services(test_env: RealEnvironment) -> list[Service]:
     def mounted() -> bool:
-        pid = rig.supervisor.pid(NAME)
-        return pid is not None and Path(f"/proc/{pid}/root{folder(rig)}/layer/marker").exists()
+        pid = test_env.supervisor.pid(NAME)
+        return pid is not None and Path(f"/proc/{pid}/root{folder(test_env)}/layer/marker").exists()
 
     unshare = ("unshare", "--mount", "--propagation", "private")
     return [
         Service(
             name=NAME,
-            argv=(*unshare, "/bin/sh", "-c", HOLD, "hold", str(folder(rig))),
-            cwd=folder(rig),
-            log=rig.log(NAME),
+            argv=(*unshare, "/bin/sh", "-c", HOLD, "hold", str(folder(test_env))),
+            cwd=folder(test_env),
+            log=test_env.log(NAME),
             ready=mounted,
             ready_timeout_seconds=120,
             stop_timeout_seconds=2,
@@ -69,17 +69,17 @@ def services(rig: Rig) -> list[Service]:
     ]
 
 
-def before_start(rig: Rig) -> None:
+def before_start(test_env: RealEnvironment) -> None:
     for name in ("layer", "etc-ceph"):
-        (folder(rig) / name).mkdir(parents=True, exist_ok=True)
-    (folder(rig) / "mount.nfs").write_text(MOUNT_NFS)
+        (folder(test_env) / name).mkdir(parents=True, exist_ok=True)
+    (folder(test_env) / "mount.nfs").write_text(MOUNT_NFS)
 
 
-def enter(rig: Rig) -> list[str]:
+def enter(test_env: RealEnvironment) -> list[str]:
     """The words to put before a command so that it runs inside; starts the holder if need be."""
-    rig.supervisor.start(NAME)
-    rig.supervisor.wait_ready(NAME)
-    return ["nsenter", "--mount", "--target", str(rig.supervisor.pid(NAME))]
+    test_env.supervisor.start(NAME)
+    test_env.supervisor.wait_ready(NAME)
+    return ["nsenter", "--mount", "--target", str(test_env.supervisor.pid(NAME))]
 
 
 def part() -> Part:

@@ -29,7 +29,7 @@ from tests.environment.ports import BLOCK_PORTS, FIRST_PORT, Ports
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "node"
 ADDRESS = "127.0.0.1"
@@ -53,17 +53,17 @@ PACKAGES = {
 }
 
 
-def announce(rig: Rig) -> list[str]:
-    found = conda.announce(rig.cache, *PROGRAMS)
+def announce(test_env: RealEnvironment) -> list[str]:
+    found = conda.announce(test_env.cache, *PROGRAMS)
     lacking = _lacking()
     return [*found, f"Debian packages: {' '.join(lacking)}"] if lacking else found
 
 
-def before_start(rig: Rig, site: str = SITE) -> None:
-    apt.ensure(rig, _lacking())
+def before_start(test_env: RealEnvironment, site: str = SITE) -> None:
+    apt.ensure(test_env, _lacking())
     for requirement, binaries in PROGRAMS.items():
-        conda.link(requirement, binaries, rig.cache, rig.state / "bin", rig.say)
-    cluster = _cluster(rig, site)
+        conda.link(requirement, binaries, test_env.cache, test_env.state / "bin", test_env.say)
+    cluster = _cluster(test_env, site)
     folder = _folder(cluster)
     (folder / "cni").mkdir(parents=True, exist_ok=True)
     (folder / "containerd.toml").write_text(CONTAINERD.format(folder=folder, runc=HERE / "runc.py", pause=PAUSE_IMAGE))
@@ -71,14 +71,14 @@ def before_start(rig: Rig, site: str = SITE) -> None:
     (folder / "cni" / "rig.conflist").write_text(json.dumps(_pod_addresses(cluster), indent=1))
     stored = {"filesystem": {"rootdirectory": str(folder / "registry")}}
     (folder / "registry.json").write_text(
-        json.dumps({"version": 0.1, "storage": stored, "http": {"addr": registry(rig)}})
+        json.dumps({"version": 0.1, "storage": stored, "http": {"addr": registry(test_env)}})
     )
     _write_pause_image(folder / "pause.tar")
 
 
-def services(rig: Rig, site: str = SITE) -> list[Service]:
+def services(test_env: RealEnvironment, site: str = SITE) -> list[Service]:
     """One registry serves the nodes of both sites."""
-    return [_scheduler(rig, site), *([_registry(rig)] if site == SITE else []), _node(rig, site)]
+    return [_scheduler(test_env, site), *([_registry(test_env)] if site == SITE else []), _node(test_env, site)]
 
 
 def server_folder(cluster: Cluster) -> Path:
@@ -86,9 +86,9 @@ def server_folder(cluster: Cluster) -> Path:
     return _folder(cluster) / "server"
 
 
-def registry(rig: Rig) -> str:
+def registry(test_env: RealEnvironment) -> str:
     """Return the host and port of the registry. It has no TLS, which containerd accepts on loopback."""
-    return f"127.0.0.1:{_cluster(rig).port('registry')}"
+    return f"127.0.0.1:{_cluster(test_env).port('registry')}"
 
 
 def kill(pod_uid: str) -> None:
@@ -102,23 +102,23 @@ def kill(pod_uid: str) -> None:
             os.kill(int(entry.name), signal.SIGKILL)
 
 
-def kill_daemon(rig: Rig, program: str) -> None:
+def kill_daemon(test_env: RealEnvironment, program: str) -> None:
     """`kill -9` of the node's `kubelet` or `containerd` alone. It is started again; the containers keep running."""
-    pid = rig.supervisor.pid(_node(rig, SITE).name)
-    inside = (_folder(_cluster(rig)) / "run" / f"{program}.pid").read_text().strip()
+    pid = test_env.supervisor.pid(_node(test_env, SITE).name)
+    inside = (_folder(_cluster(test_env)) / "run" / f"{program}.pid").read_text().strip()
     run("nsenter", f"--pid=/proc/{pid}/ns/pid_for_children", "sh", "-c", f"kill -9 {inside}")
 
 
-def remove(rig: Rig, site: str = SITE) -> None:
+def remove(test_env: RealEnvironment, site: str = SITE) -> None:
     """Ends the node, and replaces its cluster by an empty one."""
-    cluster = _cluster(rig, site)
-    for name in rig.supervisor.recorded():
+    cluster = _cluster(test_env, site)
+    for name in test_env.supervisor.recorded():
         if name.startswith(f"{cluster.name}."):
-            rig.supervisor.kill(name)
+            test_env.supervisor.kill(name)
     shutil.rmtree(cluster.folder / "etcd")
     shutil.rmtree(server_folder(cluster), ignore_errors=True)
-    kubernetes.start(rig)
-    rig.mark_up()
+    kubernetes.start(test_env)
+    test_env.mark_up()
 
 
 def remove_cgroups(ports: Ports) -> None:
@@ -144,8 +144,8 @@ def _lacking() -> list[str]:
     return [package for program, package in PACKAGES.items() if shutil.which(program) is None]
 
 
-def _cluster(rig: Rig, site: str = SITE) -> Cluster:
-    return kubernetes.cluster(rig, site)
+def _cluster(test_env: RealEnvironment, site: str = SITE) -> Cluster:
+    return kubernetes.cluster(test_env, site)
 
 
 def _folder(cluster: Cluster) -> Path:
@@ -156,41 +156,41 @@ def cgroup(ports: Ports, site: str) -> str:
     return f"cinderbank-rig-{ports.first}-{site}"
 
 
-def _scheduler(rig: Rig, site: str) -> Service:
-    cluster = _cluster(rig, site)
+def _scheduler(test_env: RealEnvironment, site: str) -> Service:
+    cluster = _cluster(test_env, site)
     port = cluster.port("kube-scheduler")
     name = f"{cluster.name}.kube-scheduler"
     return Service(
         name=name,
         argv=(
-            str(rig.state / "bin" / "kube-scheduler"),
+            str(test_env.state / "bin" / "kube-scheduler"),
             f"--kubeconfig={cluster.kubeconfig}",
             "--bind-address=127.0.0.1",
             f"--secure-port={port}",
             "--leader-elect=false",
         ),
         cwd=cluster.folder,
-        log=rig.log(name),
+        log=test_env.log(name),
         ports=(port,),
         ready=lambda: loopback.answers(f"https://127.0.0.1:{port}/readyz", loopback.unverified()),
     )
 
 
-def _registry(rig: Rig) -> Service:
-    cluster = _cluster(rig)
+def _registry(test_env: RealEnvironment) -> Service:
+    cluster = _cluster(test_env)
     name = f"{cluster.name}.registry"
     return Service(
         name=name,
         argv=("docker-registry", "serve", "registry.json"),
         cwd=_folder(cluster),
-        log=rig.log(name),
+        log=test_env.log(name),
         ports=(cluster.port("registry"),),
-        ready=lambda: loopback.answers(f"http://{registry(rig)}/v2/"),
+        ready=lambda: loopback.answers(f"http://{registry(test_env)}/v2/"),
     )
 
 
-def _node(rig: Rig, site: str) -> Service:
-    cluster = _cluster(rig, site)
+def _node(test_env: RealEnvironment, site: str) -> Service:
+    cluster = _cluster(test_env, site)
     name = f"{cluster.name}.{NAME}"
     # --kill-child: whoever kills `unshare` alone has killed the node, too.
     unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
@@ -198,7 +198,7 @@ def _node(rig: Rig, site: str) -> Service:
         name=name,
         argv=(*unshare, str(HERE / "node.sh"), str(_folder(cluster)), cgroup(cluster.ports, cluster.site)),
         cwd=_folder(cluster),
-        log=rig.log(name),
+        log=test_env.log(name),
         env={"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(cluster.port("kube-apiserver"))},
         ports=(cluster.port("kubelet"),),
         ready=lambda: _is_ready(cluster),

@@ -6,26 +6,26 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
     from tests.environment.service import Service
 
 # Name of a shell variable -> its value and a remark for the person who reads .rig/env.
 Environment = Mapping[str, tuple[str, str]]
 
 
-def start_all(rig: Rig, services: list[Service]) -> None:
+def start_all(test_env: RealEnvironment, services: list[Service]) -> None:
     """Starts every service, then waits for each: they come up side by side."""
     for service in services:
-        rig.supervisor.start(service.name)
+        test_env.supervisor.start(service.name)
     for service in services:
-        rig.wait_ready(service.name)
+        test_env.wait_ready(service.name)
 
 
-def _nothing(_rig: Rig) -> Any:
+def _nothing(_test_env: RealEnvironment) -> Any:
     return []
 
 
-def _no_environment(_rig: Rig) -> Environment:
+def _no_environment(_test_env: RealEnvironment) -> Environment:
     return {}
 
 
@@ -47,13 +47,13 @@ class Part:
 
     name: str
     needs: tuple[str, ...] = ()
-    services: Callable[[Rig], list[Service]] = _nothing
-    prepare: Callable[[Rig], object] = _nothing
-    before_start: Callable[[Rig], object] = _nothing
-    start: Callable[[Rig], object] | None = None
-    after_start: Callable[[Rig], object] = _nothing
-    environment: Callable[[Rig], Environment] = _no_environment
-    announce: Callable[[Rig], list[str]] = _nothing
+    services: Callable[[RealEnvironment], list[Service]] = _nothing
+    prepare: Callable[[RealEnvironment], object] = _nothing
+    before_start: Callable[[RealEnvironment], object] = _nothing
+    start: Callable[[RealEnvironment], object] | None = None
+    after_start: Callable[[RealEnvironment], object] = _nothing
+    environment: Callable[[RealEnvironment], Environment] = _no_environment
+    announce: Callable[[RealEnvironment], list[str]] = _nothing
     optional: bool = False
 
     @classmethod
@@ -64,8 +64,8 @@ class Part:
         name = module.__name__.rsplit(".", 1)[-1]
         return cls(name=name, needs=getattr(module, "NEEDS", needs), **hooks)
 
-    def run_start(self, rig: Rig) -> None:
+    def run_start(self, test_env: RealEnvironment) -> None:
         if self.start is not None:
-            self.start(rig)
+            self.start(test_env)
         else:
-            start_all(rig, self.services(rig))
+            start_all(test_env, self.services(test_env))

@@ -55,7 +55,7 @@ def problems() -> list[Problem]:
     """What is in the way, all at once, so that nobody mends one thing after the other."""
     try:
         found = _machine()
-        found += _room() if sys.platform == "linux" else []
+        found += _space() if sys.platform == "linux" else []
         found = found or _python()
         # The rest is asked of modules that only a new enough Python can read.
         return found or _backends() or _names()
@@ -65,10 +65,10 @@ def problems() -> list[Problem]:
 
 def announce(purpose: str) -> None:
     """What is going to be installed, started and used."""
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
     from tests.environment.up import parts
 
-    planned = Rig(STATE, ports.load(STATE) or ports.Ports(ports.FIRST_PORT), parts())
+    planned = RealEnvironment(STATE, ports.load(STATE) or ports.Ports(ports.FIRST_PORT), parts())
     wanted = [p for p in planned.parts if not p.optional or p.name in OPTIONAL.get(purpose, ())]
     lines = [line for part in wanted for line in part.announce(planned)]
     if purpose != "up" and not (CLONE / ".venv" / "ready").exists():
@@ -118,7 +118,7 @@ def _os_release() -> str:
         return ""
 
 
-def _room() -> list[Problem]:
+def _space() -> list[Problem]:
     found: list[Problem] = []
     if len(str(CLONE)) > LONGEST_CLONE_PATH_CHARS:
         found.append(
@@ -171,18 +171,18 @@ def _names() -> list[Problem]:
     chosen = ports.load(STATE)
     if chosen is None:
         return []
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
-    rig = Rig.open()
+    test_env = RealEnvironment.open()
     # Neutron and its stand-in share a port, and only one of them runs.
     own_ports: set[int] = set()
-    for name in filter(rig.supervisor.is_running, rig.supervisor.names):
-        own_ports.update(rig.supervisor[name].ports)
+    for name in filter(test_env.supervisor.is_running, test_env.supervisor.names):
+        own_ports.update(test_env.supervisor[name].ports)
     found: list[Problem] = []
-    for name in rig.supervisor.names:
-        if not own_ports.issuperset(rig.supervisor[name].ports):
+    for name in test_env.supervisor.names:
+        if not own_ports.issuperset(test_env.supervisor[name].ports):
             try:
-                ports.refuse_taken(rig.supervisor[name].ports)
+                ports.refuse_taken(test_env.supervisor[name].ports)
             except ports.PortTaken as error:
                 found.append(
                     (f"{name}: {error}", "end that process, or choose other ports: python3 -m tests.environment down")
@@ -191,7 +191,7 @@ def _names() -> list[Problem]:
 
 
 def _backends() -> list[Problem]:
-    from tests.environment.rig import SITES, wanted_backend
+    from tests.environment.real_environment import SITES, wanted_backend
 
     found: list[Problem] = []
     for letter in SITES:

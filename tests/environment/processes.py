@@ -13,7 +13,7 @@ class Process(NamedTuple):
     pid: int
     state: str
     session: int
-    start_ticks: int
+    start_jiffies: int
     threads: int
 
     @property
@@ -42,7 +42,7 @@ class Process(NamedTuple):
     def again(self) -> Process | None:
         """The same process as it is now; None when it is dead or its number is another's."""
         now = Process.read(self.pid)
-        same = now is not None and now.start_ticks == self.start_ticks and now.alive
+        same = now is not None and now.start_jiffies == self.start_jiffies and now.alive
         return now if same else None
 
     @classmethod
@@ -57,7 +57,7 @@ class Process(NamedTuple):
 def started_at(process: Process) -> float:
     """When the process began, in seconds since the epoch."""
     uptime_seconds = float(Path("/proc/uptime").read_text().split()[0])
-    return time.time() - uptime_seconds + process.start_ticks / os.sysconf("SC_CLK_TCK")
+    return time.time() - uptime_seconds + process.start_jiffies / os.sysconf("SC_CLK_TCK")
 
 
 def working_directory(pid: int) -> Path | None:

@@ -21,7 +21,7 @@ from tests.environment.s3_servers import MINIO, MINIO_TLS, ROOT_KEYS, SEAWEEDFS
 from tests.environment.sigv4 import Keys
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 RADOSGW = "radosgw"
 CHOICES = (MINIO, SEAWEEDFS, RADOSGW)
@@ -93,23 +93,23 @@ def chosen() -> str:
 NEEDS = ("packages", "ceph") if chosen() == RADOSGW else ("packages",)
 
 
-def announce(rig: Rig) -> list[str]:
-    return conda.announce(rig.cache, conda.MINIO) if chosen() == MINIO else []
+def announce(test_env: RealEnvironment) -> list[str]:
+    return conda.announce(test_env.cache, conda.MINIO) if chosen() == MINIO else []
 
 
-def before_start(rig: Rig) -> None:
-    s3_servers.install(rig, chosen())
+def before_start(test_env: RealEnvironment) -> None:
+    s3_servers.install(test_env, chosen())
 
 
-def start(rig: Rig) -> None:
-    ready_store(rig, chosen())
+def start(test_env: RealEnvironment) -> None:
+    ready_store(test_env, chosen())
 
 
 services = s3_servers.services
 
 
-def environment(rig: Rig) -> Environment:
-    found = store(rig, chosen())
+def environment(test_env: RealEnvironment) -> Environment:
+    found = store(test_env, chosen())
     return {
         "S3_ENDPOINT": (found.endpoint, f"{found.server}; another by RIG_S3={'|'.join(CHOICES)}"),
         "S3_REGION": (found.region, ""),
@@ -119,41 +119,41 @@ def environment(rig: Rig) -> Environment:
     }
 
 
-def store(rig: Rig, server: str) -> Store:
+def store(test_env: RealEnvironment, server: str) -> Store:
     """How to reach the server, running or not."""
     if server == RADOSGW:
-        return Store(server, f"http://127.0.0.1:{rig.ports['ceph-radosgw']}")
-    ca_file = s3_servers.authority(rig) if server == MINIO_TLS else None
-    return Store(server, s3_servers.endpoint(rig, server), ca_file=ca_file)
+        return Store(server, f"http://127.0.0.1:{test_env.ports['ceph-radosgw']}")
+    ca_file = s3_servers.authority(test_env) if server == MINIO_TLS else None
+    return Store(server, s3_servers.endpoint(test_env, server), ca_file=ca_file)
 
 
-def ready_store(rig: Rig, server: str) -> Store:
+def ready_store(test_env: RealEnvironment, server: str) -> Store:
     """The server, installed and started if it is not running, with the bucket made. Several processes may ask.
 
     radosgw needs the part `ceph` up: a cluster is too much to start on demand.
     """
-    with exclusive(rig.state / f"{server}.lock", server, rig.say):
-        return _ready_store(rig, server)
+    with exclusive(test_env.state / f"{server}.lock", server, test_env.say):
+        return _ready_store(test_env, server)
 
 
-def _ready_store(rig: Rig, server: str) -> Store:
-    found = store(rig, server)
+def _ready_store(test_env: RealEnvironment, server: str) -> Store:
+    found = store(test_env, server)
     if server == RADOSGW:
         from tests.environment.openstack import ceph
 
-        ceph.start_radosgw(rig, found.keys.access_key, found.keys.secret_key)
+        ceph.start_radosgw(test_env, found.keys.access_key, found.keys.secret_key)
     else:
-        if not rig.supervisor.is_running(server):
-            s3_servers.install(rig, server)
-            rig.supervisor.start(server)
-        rig.wait_ready(server)
+        if not test_env.supervisor.is_running(server):
+            s3_servers.install(test_env, server)
+            test_env.supervisor.start(server)
+        test_env.wait_ready(server)
     found.make_bucket(found.bucket)
     return found
 
 
-def tls_endpoint(rig: Rig) -> tuple[str, Path]:
+def tls_endpoint(test_env: RealEnvironment) -> tuple[str, Path]:
     """A MinIO with data of its own behind TLS: its endpoint, and the CA that signed for it."""
-    found = ready_store(rig, MINIO_TLS)
+    found = ready_store(test_env, MINIO_TLS)
     assert found.ca_file is not None
     return found.endpoint, found.ca_file
 

@@ -11,7 +11,7 @@ from tests.environment.service import Service
 from tests.environment.sigv4 import Keys
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 MINIO = "minio"
 MINIO_TLS = "minio-tls"
@@ -24,57 +24,57 @@ MINIO_TLS_PORT_FROM_END = 1
 SEAWEEDFS_S3_GRPC_PORT_FROM_END = 2
 
 
-def services(rig: Rig) -> list[Service]:
+def services(test_env: RealEnvironment) -> list[Service]:
     """All that can be started; which of them is, s3.py says."""
-    return [_minio(rig), _minio_tls(rig), _seaweedfs(rig)]
+    return [_minio(test_env), _minio_tls(test_env), _seaweedfs(test_env)]
 
 
-def install(rig: Rig, server: str) -> None:
+def install(test_env: RealEnvironment, server: str) -> None:
     """What the server's process needs: its binary in .rig/bin, its certificates or keys."""
     if server == SEAWEEDFS:
-        conda.link(conda.SEAWEEDFS, ("weed",), rig.cache, rig.state / "bin", rig.say)
-        _write_seaweedfs_keys(rig)
+        conda.link(conda.SEAWEEDFS, ("weed",), test_env.cache, test_env.state / "bin", test_env.say)
+        _write_seaweedfs_keys(test_env)
         return
-    conda.link(conda.MINIO, ("minio",), rig.cache, rig.state / "bin", rig.say)
+    conda.link(conda.MINIO, ("minio",), test_env.cache, test_env.state / "bin", test_env.say)
     if server == MINIO_TLS:
-        _make_certificates(rig)
+        _make_certificates(test_env)
 
 
-def endpoint(rig: Rig, server: str) -> str:
+def endpoint(test_env: RealEnvironment, server: str) -> str:
     if server == MINIO_TLS:
-        return f"https://127.0.0.1:{_port_from_end(rig, MINIO_TLS_PORT_FROM_END)}"
+        return f"https://127.0.0.1:{_port_from_end(test_env, MINIO_TLS_PORT_FROM_END)}"
     name = {MINIO: "minio", SEAWEEDFS: "seaweedfs-s3"}[server]
-    return f"http://127.0.0.1:{rig.ports[name]}"
+    return f"http://127.0.0.1:{test_env.ports[name]}"
 
 
-def authority(rig: Rig) -> Path:
+def authority(test_env: RealEnvironment) -> Path:
     """The CA that signed for minio-tls."""
-    return rig.state / MINIO_TLS / "pki" / "ca.crt"
+    return test_env.state / MINIO_TLS / "pki" / "ca.crt"
 
 
-def _minio(rig: Rig) -> Service:
-    return _minio_service(rig, MINIO, rig.ports["minio"])
+def _minio(test_env: RealEnvironment) -> Service:
+    return _minio_service(test_env, MINIO, test_env.ports["minio"])
 
 
-def _minio_tls(rig: Rig) -> Service:
+def _minio_tls(test_env: RealEnvironment) -> Service:
     """A second MinIO with data of its own: two processes on one folder spoil each other's data."""
-    port = _port_from_end(rig, MINIO_TLS_PORT_FROM_END)
-    return _minio_service(rig, MINIO_TLS, port, f"--certs-dir={rig.state / MINIO_TLS / 'certs'}")
+    port = _port_from_end(test_env, MINIO_TLS_PORT_FROM_END)
+    return _minio_service(test_env, MINIO_TLS, port, f"--certs-dir={test_env.state / MINIO_TLS / 'certs'}")
 
 
-def _minio_service(rig: Rig, name: str, port: int, *more: str) -> Service:
-    folder = rig.state / name
+def _minio_service(test_env: RealEnvironment, name: str, port: int, *more: str) -> Service:
+    folder = test_env.state / name
     address = f"127.0.0.1:{port}"
-    health = f"{endpoint(rig, name)}/minio/health/ready"
+    health = f"{endpoint(test_env, name)}/minio/health/ready"
     return Service(
         name=name,
         argv=(
-            *(str(rig.state / "bin" / "minio"), "server", "--quiet", "--address", address),
+            *(str(test_env.state / "bin" / "minio"), "server", "--quiet", "--address", address),
             *more,
             str(folder / "data"),
         ),
         cwd=folder,
-        log=rig.log(name),
+        log=test_env.log(name),
         # Whether it holds the right certificate is for the tests to see; here it only has to live.
         ready=lambda: loopback.answers(health, loopback.unverified()),
         env={
@@ -88,9 +88,9 @@ def _minio_service(rig: Rig, name: str, port: int, *more: str) -> Service:
     )
 
 
-def _make_certificates(rig: Rig) -> None:
+def _make_certificates(test_env: RealEnvironment) -> None:
     """MinIO serves TLS when its certificates folder holds these two names."""
-    folder = rig.state / MINIO_TLS
+    folder = test_env.state / MINIO_TLS
     server = pki.Certificate("server", "/CN=minio", "IP:127.0.0.1,DNS:localhost")
     made = pki.make_authority(folder / "pki", [server])
     certificates = folder / "certs"
@@ -102,27 +102,27 @@ def _make_certificates(rig: Rig) -> None:
         aside.replace(target)
 
 
-def _seaweedfs(rig: Rig) -> Service:
-    folder = rig.state / SEAWEEDFS
+def _seaweedfs(test_env: RealEnvironment) -> Service:
+    folder = test_env.state / SEAWEEDFS
     ports = {
-        "master.port": rig.ports["seaweedfs-master"],
-        "master.port.grpc": rig.ports["seaweedfs-master-grpc"],
-        "volume.port": rig.ports["seaweedfs-volume"],
-        "volume.port.grpc": rig.ports["seaweedfs-volume-grpc"],
-        "filer.port": rig.ports["seaweedfs-filer"],
-        "filer.port.grpc": rig.ports["seaweedfs-filer-grpc"],
-        "s3.port": rig.ports["seaweedfs-s3"],
+        "master.port": test_env.ports["seaweedfs-master"],
+        "master.port.grpc": test_env.ports["seaweedfs-master-grpc"],
+        "volume.port": test_env.ports["seaweedfs-volume"],
+        "volume.port.grpc": test_env.ports["seaweedfs-volume-grpc"],
+        "filer.port": test_env.ports["seaweedfs-filer"],
+        "filer.port.grpc": test_env.ports["seaweedfs-filer-grpc"],
+        "s3.port": test_env.ports["seaweedfs-s3"],
         # By default ten thousand above its S3 port: in another clone's block.
-        "s3.port.grpc": _port_from_end(rig, SEAWEEDFS_S3_GRPC_PORT_FROM_END),
+        "s3.port.grpc": _port_from_end(test_env, SEAWEEDFS_S3_GRPC_PORT_FROM_END),
     }
     return Service(
         name=SEAWEEDFS,
         argv=(
-            str(rig.state / "bin" / "weed"),
+            str(test_env.state / "bin" / "weed"),
             f"-logdir={folder / 'log'}",
             "server",
             *("-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={folder / 'data'}"),
-            *("-filer=true", "-s3=true", f"-s3.config={_seaweedfs_keys(rig)}"),
+            *("-filer=true", "-s3=true", f"-s3.config={_seaweedfs_keys(test_env)}"),
             *(f"-{option}={port}" for option, port in ports.items()),
             *("-s3.port.iceberg=0", "-master.telemetry=false"),
             # Its sockets would lie in /tmp.
@@ -131,21 +131,21 @@ def _seaweedfs(rig: Rig) -> Service:
             *("-volume.max=100", "-master.volumeSizeLimitMB=256"),
         ),
         cwd=folder,
-        log=rig.log(SEAWEEDFS),
-        ready=lambda: loopback.answers(f"{endpoint(rig, SEAWEEDFS)}/healthz"),
+        log=test_env.log(SEAWEEDFS),
+        ready=lambda: loopback.answers(f"{endpoint(test_env, SEAWEEDFS)}/healthz"),
         ports=tuple(ports.values()),
         ready_timeout_seconds=300,  # 3 s from empty, 18 s seen after a kill
     )
 
 
-def _seaweedfs_keys(rig: Rig) -> Path:
-    return rig.state / SEAWEEDFS / "keys.json"
+def _seaweedfs_keys(test_env: RealEnvironment) -> Path:
+    return test_env.state / SEAWEEDFS / "keys.json"
 
 
-def _write_seaweedfs_keys(rig: Rig) -> None:
+def _write_seaweedfs_keys(test_env: RealEnvironment) -> None:
     keys = {"accessKey": ROOT_KEYS.access_key, "secretKey": ROOT_KEYS.secret_key}
     actions = ["Admin", "Read", "Write", "List", "Tagging"]
-    target = _seaweedfs_keys(rig)
+    target = _seaweedfs_keys(test_env)
     for folder in ("data", "log"):  # it refuses to make its own
         (target.parent / folder).mkdir(parents=True, exist_ok=True)
     identities = [{"name": "root", "credentials": [keys], "actions": actions}]
@@ -154,5 +154,5 @@ def _write_seaweedfs_keys(rig: Rig) -> None:
     aside.replace(target)
 
 
-def _port_from_end(rig: Rig, position: int) -> int:
-    return rig.ports.first + BLOCK_PORTS - position
+def _port_from_end(test_env: RealEnvironment, position: int) -> int:
+    return test_env.ports.first + BLOCK_PORTS - position

@@ -210,7 +210,7 @@ class Supervisor:
         now = Process.read(record.pid) if record else None
         if record is None or now is None or not now.alive:
             return None
-        same = now.start_ticks == record.start_ticks
+        same = now.start_jiffies == record.start_jiffies
         return now if same and self._inside(now.pid) else None
 
     def _members(self, name: str) -> list[Process]:
@@ -223,14 +223,14 @@ class Supervisor:
         if record is None:
             return []
         first = Process.read(record.pid)
-        if first is not None and first.start_ticks != record.start_ticks:
+        if first is not None and first.start_jiffies != record.start_jiffies:
             return []
         return [
             process
             for process in Process.all()
             if process.session == record.pid
             and process.alive
-            and process.start_ticks >= record.start_ticks
+            and process.start_jiffies >= record.start_jiffies
             and self._inside(process.pid)
         ]
 

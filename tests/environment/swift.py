@@ -32,7 +32,7 @@ from swift.common.utils import set_swift_dir
 set_swift_dir(sys.argv.pop(1))  # Swift's modules would read /etc/swift/swift.conf when they are imported
 runpy.run_path(sys.argv.pop(1), run_name="__main__")
 """
-MAKE_RINGS = """
+MAKE_KEY_RINGS = """
 import sys, swift
 from swift.common.ring import RingBuilder
 folder, replicas, *servers = sys.argv[1:]
@@ -83,7 +83,9 @@ def running(version: str, *, replicas: int = 1, region: str = "us-east-1") -> It
         ports = {name: port for port, name in enumerate(("memcached", "proxy", *STORAGE), choose(folder).first)}
         for number in range(replicas):
             (folder / f"disks/d{number}").mkdir(parents=True)
-        found = run("python3", "-c", MAKE_RINGS, folder, replicas, *(f"{it}={ports[it]}" for it in STORAGE), env=env)
+        found = run(
+            "python3", "-c", MAKE_KEY_RINGS, folder, replicas, *(f"{it}={ports[it]}" for it in STORAGE), env=env
+        )
         # Swift always logs to syslog too. This socket discards those messages.
         syslog = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
         syslog.bind(("127.0.0.1", 0))

@@ -13,7 +13,7 @@ from importlib import import_module
 from tests.environment import environment
 from tests.environment.part import Part
 from tests.environment.paths import CLONE
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 
 # A cold machine under a load of 12 once compiled for 45 minutes, and who waits for its lock hears nothing.
 LIMIT_SECONDS = 45 * 60
@@ -68,19 +68,19 @@ def parts() -> list[Part]:
     return [*found, *(module.part() for module in optional), apt.promtool()]
 
 
-def up(only: Sequence[str] = ()) -> Rig:
+def up(only: Sequence[str] = ()) -> RealEnvironment:
     """Brings the rig up, or what is missing of it; writes .rig/env."""
     with alone():
-        rig = Rig.make()
-        wanted = chosen(rig.parts, only)
-        (rig.state / "log").mkdir(exist_ok=True)
-        rig.say(f"the rig comes up in {rig.state}; its logs are in {rig.state / 'log'}")
-        rig.say("this takes seconds to minutes, and much longer the first time on a busy machine")
-        _Run(rig, wanted).all()
-        path = environment.write(rig)
-        rig.mark_up()
-        rig.say(f"the rig is up. Its settings, for a shell and for reading: {path}")
-    return rig
+        test_env = RealEnvironment.make()
+        wanted = chosen(test_env.parts, only)
+        (test_env.state / "log").mkdir(exist_ok=True)
+        test_env.say(f"the rig comes up in {test_env.state}; its logs are in {test_env.state / 'log'}")
+        test_env.say("this takes seconds to minutes, and much longer the first time on a busy machine")
+        _Run(test_env, wanted).all()
+        path = environment.write(test_env)
+        test_env.mark_up()
+        test_env.say(f"the rig is up. Its settings, for a shell and for reading: {path}")
+    return test_env
 
 
 def chosen(all_parts: list[Part], only: Sequence[str]) -> list[Part]:
@@ -113,8 +113,8 @@ def alone() -> Iterator[None]:
 class _Run:
     """One `up`: a thread for each part, which waits for the parts it needs."""
 
-    def __init__(self, rig: Rig, wanted: list[Part]) -> None:
-        self.rig = rig
+    def __init__(self, test_env: RealEnvironment, wanted: list[Part]) -> None:
+        self.test_env = test_env
         self.parts = wanted
         self.finished: dict[str, threading.Event] = {p.name: threading.Event() for p in wanted}
         self.failed: dict[str, str] = {}
@@ -124,9 +124,9 @@ class _Run:
             threading.Thread(target=self._one, args=(part,), daemon=True).start()
         for event in self.finished.values():
             while not event.wait(timeout=1):
-                self.rig.progress.break_silence()
-                if self.rig.progress.seconds_without_news > LIMIT_SECONDS:
-                    waiting = self.rig.progress.still_waiting_for()
+                self.test_env.progress.break_silence()
+                if self.test_env.progress.seconds_without_news > LIMIT_SECONDS:
+                    waiting = self.test_env.progress.still_waiting_for()
                     raise UpFailed(f"no news for {LIMIT_SECONDS} s, still waiting for {waiting}")
         if self.failed:
             raise UpFailed("\n".join(f"{name}: {why}" for name, why in self.failed.items()))
@@ -134,8 +134,8 @@ class _Run:
     def _one(self, part: Part) -> None:
         began = time.monotonic()
         try:
-            with self.rig.progress.waiting_for(part.name):
-                part.prepare(self.rig)
+            with self.test_env.progress.waiting_for(part.name):
+                part.prepare(self.test_env)
             for name in part.needs:
                 if name not in self.finished:
                     continue
@@ -144,18 +144,18 @@ class _Run:
                     self.failed[part.name] = f"not started, because {name} failed"
                     return
             began = time.monotonic()
-            with self.rig.progress.waiting_for(part.name):
-                part.before_start(self.rig)
-                part.run_start(self.rig)
-                part.after_start(self.rig)
+            with self.test_env.progress.waiting_for(part.name):
+                part.before_start(self.test_env)
+                part.run_start(self.test_env)
+                part.after_start(self.test_env)
         except Exception as error:
             self.failed[part.name] = f"{error}" if str(error) else repr(error)
-            self.rig.say(f"{part.name}: FAILED, see below")
-            with open(self.rig.log("up"), "a") as log:
+            self.test_env.say(f"{part.name}: FAILED, see below")
+            with open(self.test_env.log("up"), "a") as log:
                 traceback.print_exc(file=log)
         else:
             seconds = time.monotonic() - began
-            if part.services(self.rig):
-                self.rig.say(f"{part.name}: up ({seconds:.1f} s)")
+            if part.services(self.test_env):
+                self.test_env.say(f"{part.name}: up ({seconds:.1f} s)")
         finally:
             self.finished[part.name].set()

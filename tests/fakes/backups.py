@@ -41,7 +41,7 @@ def put_chunk(writer: BackupWriter, encoded: EncodedChunk) -> int:
 
 def reuse_chunk(writer: BackupWriter, known: StoredChunk, allocation: int) -> bool:
     """Add an index entry for a stored chunk. Return False if the manifest cannot list another session."""
-    if not writer.makes_room(known):
+    if not writer.try_add_sessions_of(known):
         return False
     writer.add(replace(known, entry=replace(known.entry, allocation=allocation)))
     return True
@@ -141,11 +141,11 @@ def back_up(
         keys=bank.writing_keys(),
         site=site,
     )
-    bank.seal(site, backup_id, VOLUME)
+    bank.commit(site, backup_id, VOLUME)
     return bank
 
 
-def reseal(store: MemoryStore, old: bytes, new: bytes, backup_id: BackupId = BACKUP) -> None:
+def recommit(store: MemoryStore, old: bytes, new: bytes, backup_id: BackupId = BACKUP) -> None:
     """Change the manifest, and update the seal to match it."""
     key = layout.manifest(SITE, backup_id, VOLUME)
     before = object_digest(store.objects[key]).encode()

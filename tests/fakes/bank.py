@@ -32,7 +32,7 @@ class Session:
     volume_id: VolumeId
     intent: bool = True
     manifest: bool = False
-    sealed: bool = False
+    committed: bool = False
     has_tombstone: bool = False
     content: str = ""
     size_bytes: int = 0
@@ -84,11 +84,11 @@ class FakeBank:
         return BankFacts(
             intent=session.intent,
             manifest=session.manifest,
-            sealed=session.sealed,
+            committed=session.committed,
             has_tombstone=session.has_tombstone,
             manifest_digest=f"sha256:{backup_id.encode().hex():0>64}" if session.manifest else None,
             size_bytes=session.size_bytes if session.manifest else None,
-            content_format=(content_format(session.content) if session.manifest and not session.sealed else None),
+            content_format=(content_format(session.content) if session.manifest and not session.committed else None),
             stored_bytes=session.size_bytes // 2 if session.manifest else None,
         )
 
@@ -97,7 +97,7 @@ class FakeBank:
         found = [
             self._describe(backup_id, session)
             for backup_id, session in sorted(self.sessions.items())
-            if session.volume_id == volume_id and session.sealed and not session.has_tombstone
+            if session.volume_id == volume_id and session.committed and not session.has_tombstone
         ]
         return found[-1] if found else None
 
@@ -115,20 +115,20 @@ class FakeBank:
         with self.faults.effect("open_session"):
             self.sessions.setdefault(backup_id, Session(volume_id, find_kinship=find_kinship))
 
-    def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
+    def commit(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         with self.faults.effect("seal"):
             session = self.sessions.get(backup_id)
-            if session is None or not (session.intent or session.sealed):
+            if session is None or not (session.intent or session.committed):
                 raise SourceGone("the session is gone", reason="SessionBroken")
             if not session.manifest:
                 raise BrokenInvariant("seal without a manifest")
-            session.sealed, session.intent = True, False
+            session.committed, session.intent = True, False
         return f"sha256:{backup_id.encode().hex():0>64}"
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
         with self.faults.effect("discard"):
             session = self.sessions.get(backup_id)
-            if session is not None and session.sealed:
+            if session is not None and session.committed:
                 raise BrokenInvariant("discard of a sealed session")
             finished = self._worked(backup_id)
             if session is not None:
@@ -143,7 +143,7 @@ class FakeBank:
             finished = self._worked(backup_id)
             if session is not None:
                 session.has_tombstone = True
-                session.sealed = session.manifest = session.sealed and not finished
+                session.committed = session.manifest = session.committed and not finished
         return finished
 
     def collect(self) -> None:
@@ -166,7 +166,7 @@ class FakeBank:
         self.faults.read("find")
         self.asked.append((backup_id, site, volume_id))
         session = self.sessions.get(backup_id)
-        if site not in (None, "site-a") or session is None or not session.sealed or session.has_tombstone:
+        if site not in (None, "site-a") or session is None or not session.committed or session.has_tombstone:
             return None
         return self._describe(BackupId(backup_id), session)
 
@@ -176,7 +176,7 @@ class FakeBank:
         found = [
             (backup_id, session.snapshot_at)
             for backup_id, session in sorted(self.sessions.items())
-            if session.sealed and not session.has_tombstone and session.volume_id == selector.volume_id
+            if session.committed and not session.has_tombstone and session.volume_id == selector.volume_id
             if selector.as_of is None or session.snapshot_at <= selector.as_of
         ]
         if not found:
@@ -184,17 +184,17 @@ class FakeBank:
         backup_id, snapshot_at = found[-1]
         return SelectedBackup(BackupId(backup_id), "site-a", snapshot_at, "the newest that matches")
 
-    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+    def doubt_about(self, pvc: tuple[str, str], bank_id: str) -> str:
         self.faults.read("doubt_about")
         if bank_id != self.bank_id:
             return f"memory://bank holds bank {self.bank_id}, not {bank_id}"
         for backup_id, session in sorted(self.sessions.items()):
-            if session.has_tombstone or not (session.manifest or session.sealed):
+            if session.has_tombstone or not (session.manifest or session.committed):
                 continue
             if session.source is None or not session.manifest:
                 return f"backup {backup_id} may belong to this PVC, and cannot be read"
-            if claim in (lineage.source_pvc(tags, session.source.metadata) for tags in (session.tags, {})):
-                return f"backup {backup_id} belongs to PVC {'/'.join(claim)}"
+            if pvc in (lineage.source_pvc(tags, session.source.metadata) for tags in (session.tags, {})):
+                return f"backup {backup_id} belongs to PVC {'/'.join(pvc)}"
         return ""
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:

@@ -33,14 +33,14 @@ class FakeContext(Context):
             "inventory": ResourceInventory(),
             "clock": FakeClock(),
             "transfer_slots": 1,
-            "turns": RunQueue(1, lambda key: None),
+            "run_queue": RunQueue(1, lambda key: None),
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
-            "surveys": OwnerCache(),
+            "owner_cache": OwnerCache(),
             "origins": Cache(1000),
             "protection_reports": ProtectionReports(),
-            "claim_restores": RestoreIndex(),
+            "pvc_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})
         for name in given.keys() - names:

@@ -128,8 +128,8 @@ class FakeKube:
         else:
             del self.objects[path]
 
-    def names(self, collection: str) -> list[str]:
-        return [each["metadata"]["name"] for each in self.list_all(collection)]
+    def names(self, list_path: str) -> list[str]:
+        return [each["metadata"]["name"] for each in self.list_all(list_path)]
 
     def _wrote(self, verb: str, path: str, *, is_dry: bool = False) -> None:
         if verb in self.failing:

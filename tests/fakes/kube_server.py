@@ -68,10 +68,10 @@ class WatchedKube(FakeKube):
             self.changed.notify_all()
         return found
 
-    def page(self, collection: str, limit: int, token: str, labels: str = "") -> Object:
+    def page(self, list_path: str, limit: int, token: str, labels: str = "") -> Object:
         """All pages have the version of the first, so that a watch tells what has changed between them."""
         version, _, after = (token or str(len(self.changes))).partition(":")
-        names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], collection))
+        names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], list_path))
         rest = [path for path in names if path > after and _selects(labels, self.objects[path])]
         more = {"continue": f"{version}:{rest[limit - 1]}"} if len(rest) > limit else {}
         metadata = {"resourceVersion": version, **more}
@@ -139,7 +139,7 @@ class _Handler(BaseHTTPRequestHandler):
             return self.kube.merge_patch(path, asked)
         return self.kube.apply(path, asked, "")
 
-    def _watch(self, collection: str, position: int) -> None:
+    def _watch(self, list_path: str, position: int) -> None:
         self.close_connection = True
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
@@ -152,7 +152,7 @@ class _Handler(BaseHTTPRequestHandler):
                     self.kube.changed.wait(1)
                 new = self.kube.changes[position:]
             position += len(new)
-            self.wfile.write(b"".join(event for of, event in new if _is_in(of, collection)))
+            self.wfile.write(b"".join(event for of, event in new if _is_in(of, list_path)))
             self.wfile.flush()
 
     do_GET = do_POST = do_PATCH = do_DELETE = _answer  # noqa: N815 - http.server's names

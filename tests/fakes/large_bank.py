@@ -17,19 +17,19 @@ from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, join_body
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
-from tests.fakes.many_backups import BANK_ID, seal_one
+from tests.fakes.many_backups import BANK_ID, commit_one
 from tests.fakes.object_store import MemoryStore
 
 PAGE_ROWS = 1000
 RUN = timedelta(hours=1)
-SEALED_AFTER = timedelta(minutes=10)
+COMMITTED_AFTER = timedelta(minutes=10)
 
 
 def volume_id(number: int) -> VolumeId:
     return VolumeId(str(uuid.UUID(bytes=hashlib.sha256(str(number).encode()).digest()[:16])))
 
 
-def claim_tags(number: int) -> dict[str, str]:
+def pvc_tags(number: int) -> dict[str, str]:
     return {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: f"data-{number}"}
 
 
@@ -63,7 +63,7 @@ class LargeBank(ObjectStore):
 
     def _make(self, number: int) -> dict[str, bytes]:
         store, volume = MemoryStore(), number % self.volumes
-        seal_one(store, self.key(number), volume_name=f"vol-{volume}", tags=claim_tags(volume))
+        commit_one(store, self.key(number), volume_name=f"vol-{volume}", tags=pvc_tags(volume))
         return store.objects
 
     def _count(self, verb: str) -> None:
@@ -130,7 +130,7 @@ class LargeBank(ObjectStore):
     def _modified(self, key: str) -> datetime:
         if key in self._written or "/seals/" not in key:
             return self._written_at.get(key, NOW)
-        return NOW + RUN * (int(_backup_in(key)[10:]) // self.volumes) + SEALED_AFTER
+        return NOW + RUN * (int(_backup_in(key)[10:]) // self.volumes) + COMMITTED_AFTER
 
 
 def _backup_in(key: str) -> str:

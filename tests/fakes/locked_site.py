@@ -70,17 +70,17 @@ class LockedSite:
         geometry, limits = Geometry(size, CHUNK, self.part_entries, BLOCK), TransferLimits(1, self.in_flight, 2)
         run_backup(asked, bank, glance.api(), ProgressMeter(size, lambda _: None), geometry, limits=limits)
 
-    def seal(self, backup_id):
-        self.bank().seal(SITE, backup_id, self.volume_id)
+    def commit(self, backup_id):
+        self.bank().commit(SITE, backup_id, self.volume_id)
         self.contents[backup_id] = self.content
         return backup_id
 
     def back_up(self):
         self.change()
         self.transfer(backup_id := self.new_id())
-        return self.seal(backup_id)
+        return self.commit(backup_id)
 
-    def nights(self, count):
+    def days(self, count):
         """For a store in memory. Returns the ids."""
         made = []
         for _ in range(count):
@@ -92,7 +92,7 @@ class LockedSite:
         bank = self.bank(**options)
         return read_backup(bank.store, backup_id, bank.keys)
 
-    def claim(self, backup_id):
+    def pvc(self, backup_id):
         return BackupReader.open(self.store, SITE, backup_id, self.bank().keys).lock
 
     def needs(self, backup_id):

@@ -28,7 +28,7 @@ def numbered(number: int, site: str = SITE, volume_id: VolumeId = VOLUME) -> Poi
     return PointKey(site, numbered_id(number), volume_id)
 
 
-def seal_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
+def commit_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
     """Put manifest and seal of `key`; `about` replaces what its manifest says of the backup."""
     described = replace(
         describe(bytes(CHUNK)),
@@ -45,11 +45,11 @@ def seal_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
         sessions=(SessionRef(key.site, key.backup_id),),
         bank_id=BANK_ID,
     )
-    seal_body(store, key, manifests.dump(manifest))
+    commit_record_body(store, key, manifests.dump(manifest))
 
 
-def seal_body(store: ObjectStore, key: PointKey, body: bytes) -> None:
+def commit_record_body(store: ObjectStore, key: PointKey, body: bytes) -> None:
     """Put `body` as the manifest of `key`, whatever it is, and a seal that names it."""
     store.put(layout.manifest(*key), body)
-    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
-    store.put(layout.commit_record(*key), seal.dump())
+    commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.put(layout.commit_record(*key), commit_record.dump())

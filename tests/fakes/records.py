@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cinderbank.errors import Conflict, SourceGone
-from cinderbank.runs.state import Memory, Record, RunReport
+from cinderbank.runs.state import Record, RunReport, RunState
 from tests.fakes.faults import Faults
 
 
@@ -40,19 +40,19 @@ class FakeRecords:
     stored: FakeObject
     version: int
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
+    def remember(self, state: RunState, report: RunReport) -> None:
         with self.stored.faults.effect("remember"):
-            self._write(memory, report)
+            self._write(state, report)
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
-        if memory == self.stored.record.memory and self._kept(report) == self.stored.report:
+    def publish(self, state: RunState, report: RunReport) -> None:
+        if state == self.stored.record.state and self._kept(report) == self.stored.report:
             return
         with self.stored.faults.effect("publish"):
-            self._write(memory, report)
+            self._write(state, report)
 
-    def _write(self, memory: Memory, report: RunReport) -> None:
+    def _write(self, state: RunState, report: RunReport) -> None:
         self._check()
-        self.stored.change(replace(self.stored.record, memory=memory))
+        self.stored.change(replace(self.stored.record, state=state))
         self.stored.report = self._kept(report)
         self.stored.reports.append(self.stored.report)
         self.version = self.stored.version

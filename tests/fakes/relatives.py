@@ -71,7 +71,7 @@ class Relatives:
         )
         attempt.finish(SourceHash(), None, None, None, tracker.store(map(stamp_of, stamps or letters)))
         delete_journal(self.store, key.session)
-        bank.seal(*key)
+        bank.commit(*key)
         self.contents[key] = content
         return key
 

@@ -84,9 +84,9 @@ def on(answer: Answer, *methods: str, times: int | None = None, key: str = "") -
     return rule
 
 
-def body_limit(most_bytes: int) -> Rule:
+def body_limit(max_bytes: int) -> Rule:
     """Refuse a request by its length before the body is read, as an ingress does."""
-    return lambda request: page(413, "413 Request Entity Too Large") if request.length > most_bytes else None
+    return lambda request: page(413, "413 Request Entity Too Large") if request.length > max_bytes else None
 
 
 def no_conditions(answer: Answer) -> Rule:

@@ -38,20 +38,20 @@ def fault_of(
 ) -> tuple[int, str, str] | None:
     """Returns the status, code and message of the refusal; None for a correct request. `target` is that of the request
     line, and `secrets_of` returns the secret keys that are valid for an access key."""
-    claim = _AUTHORIZATION.fullmatch(headers.get("Authorization", ""))
-    if claim is None or not headers.get("x-amz-date", "").startswith(claim["day"]):
+    pvc = _AUTHORIZATION.fullmatch(headers.get("Authorization", ""))
+    if pvc is None or not headers.get("x-amz-date", "").startswith(pvc["day"]):
         return 400, "AuthorizationHeaderMalformed", "The authorization header is malformed"
-    names, sent = claim["names"].split(";"), {name.lower() for name in headers}
+    names, sent = pvc["names"].split(";"), {name.lower() for name in headers}
     # SDKs differ on Content-Length, and no store demands its signature.
     if unsigned := (sent | {"host", "x-amz-content-sha256"}) - NEVER_SIGNED - {"content-length", *names}:
         return 403, "AccessDenied", f"These headers were not signed: {', '.join(sorted(unsigned))}"
-    expected = (_signature(method, target, headers, claim, secret) for secret in secrets_of(claim["access_key"]))
-    if names != sorted(sent.intersection(names)) or claim["signature"] not in expected:
+    expected = (_signature(method, target, headers, pvc, secret) for secret in secrets_of(pvc["access_key"]))
+    if names != sorted(sent.intersection(names)) or pvc["signature"] not in expected:
         return 403, "SignatureDoesNotMatch", "The signature does not match"
     return _fault_of_body(method, headers, body)
 
 
-def _signature(method: str, target: str, headers: Message, claim: re.Match[str], secret: str) -> str:
+def _signature(method: str, target: str, headers: Message, pvc: re.Match[str], secret: str) -> str:
     url = urlsplit(target)
     pairs = (each.partition("=")[::2] for each in url.query.split("&") if each)
     query = sorted(tuple(quote(unquote(part.replace("+", " ")), safe="") for part in pair) for pair in pairs)
@@ -59,14 +59,14 @@ def _signature(method: str, target: str, headers: Message, claim: re.Match[str],
         method,
         quote(unquote(url.path)),
         "&".join(map("=".join, query)),
-        *(f"{name}:{' '.join(','.join(headers.get_all(name)).split())}" for name in claim["names"].split(";")),
+        *(f"{name}:{' '.join(','.join(headers.get_all(name)).split())}" for name in pvc["names"].split(";")),
         "",
-        claim["names"],
+        pvc["names"],
         headers["x-amz-content-sha256"],
     )
     digest = hashlib.sha256("\n".join(lines).encode()).hexdigest()
-    text = f"AWS4-HMAC-SHA256\n{headers['x-amz-date']}\n{claim['scope']}\n{digest}"
-    return hmac.new(_signing_key(secret, claim["scope"]), text.encode(), "sha256").hexdigest()
+    text = f"AWS4-HMAC-SHA256\n{headers['x-amz-date']}\n{pvc['scope']}\n{digest}"
+    return hmac.new(_signing_key(secret, pvc["scope"]), text.encode(), "sha256").hexdigest()
 
 
 @cache

@@ -70,7 +70,7 @@ class Volume:
     def back_up(self, number: int, attempt: int = 1) -> TransferProgress:
         """Run a whole backup: the steps W1 to W7 of docs/adr/bank-format.md."""
         progress = self.transfer(number, attempt)
-        self.bank().seal(SITE, BACKUPS[number], VOLUME)
+        self.bank().commit(SITE, BACKUPS[number], VOLUME)
         self.contents[number] = self.content
         return progress
 

@@ -21,7 +21,7 @@ from typing import Any
 
 from tests.fuzz.mutation import mutated
 
-MOST_ATHERIS_BYTES = 65_536
+MAX_ATHERIS_BYTES = 65_536
 
 
 def main() -> int:
@@ -91,7 +91,7 @@ def _atheris(name: str, target: Any, seconds: int, seed: int) -> int:
     with tempfile.TemporaryDirectory(prefix="cinderbank-corpus-") as folder:
         for number, body in enumerate(target.samples):
             (Path(folder) / str(number)).write_bytes(body)
-        options = [f"-max_total_time={seconds}", f"-max_len={MOST_ATHERIS_BYTES}"]
+        options = [f"-max_total_time={seconds}", f"-max_len={MAX_ATHERIS_BYTES}"]
         # libFuzzer watches the memory of the whole process and one allocation at a time. The first is high
         # because atheris keeps what it sees compared of numpy arrays: 1 KiB an input of target vdi.
         options += [f"-seed={seed % 2**31}", "-rss_limit_mb=4096", "-malloc_limit_mb=64"]

@@ -13,7 +13,7 @@ VALUES: tuple[Any, ...] = (
     None, True, -1, 0, 1, 1 << 63, 1 << 200, 1.5, "", "x" * 5000, "\x00", [], {}, [[]], [{}],
     {"first": 0, "last": 0}, "9999-12-31T23:59:59-23:59", "0001-01-01T00:00:00+23:59",
 )  # fmt: skip
-MOST_BYTES = 200_000
+MAX_BYTES = 200_000
 
 
 def mutated(samples: Sequence[bytes], random: Random) -> bytes:
@@ -24,7 +24,7 @@ def mutated(samples: Sequence[bytes], random: Random) -> bytes:
     for _ in range(random.choice((1, 1, 1, 2, 4))):
         edit = random.choice((_flip, _cut, _insert, _splice, _double, _field, _field, _field))
         body = edit(body, samples, random)
-    return body[:MOST_BYTES]
+    return body[:MAX_BYTES]
 
 
 def _flip(body: bytes, samples: Sequence[bytes], random: Random) -> bytes:

@@ -224,7 +224,7 @@ def read_journal(body: bytes) -> None:
 
 def _journal_samples() -> tuple[bytes, ...]:
     store, width = MemoryStore(), index.WIDE_ENTRY_BYTES
-    journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, most_entries=2, entry_bytes=width)
+    journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, max_entries=2, entry_bytes=width)
     journal.note(Entry(0, b"h" * HASH_BYTES, 1, 100, 0, 1))
     journal.note(Entry(2, b"i" * HASH_BYTES, 1, 0, 0, 1, (IndexedObject(0, 1, 1, 300),)))
     plain = bytes(Envelope().decode(store.objects[_JOURNAL_KEY], MAX_CHUNK_BYTES, _JOURNAL_KEY, may_be_less=True))

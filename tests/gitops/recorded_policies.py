@@ -23,20 +23,20 @@ def rests(house: PolicyOperator) -> None:
 def runs(house: PolicyOperator) -> None:
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     house.clock.advance(24 * HOUR)
-    house.tick()
+    house.reconcile()
     assert "run" in house.status
 
 
 def cloud_is_away(house: PolicyOperator) -> None:
     house.clouds.error = Unavailable("away")
-    house.tick()
+    house.reconcile()
 
 
 def away_too_long(house: PolicyOperator) -> None:
     house.days(1)
     house.clouds.error = Unavailable("away")
     house.clock.advance(27 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 

@@ -137,7 +137,7 @@ def _changed_after_its_end(simulation: Simulation) -> Iterator[Recorded]:
     before = _recorded(kind, "", simulation.results[-1], CURRENT).found["status"]
     edited = an_object(kind, before, generation=2)
     yield Recorded("edited after its end, not looked at yet", edited, IN_PROGRESS)
-    after = simulation.tick()
+    after = simulation.reconcile()
     yield _recorded(kind, "edited after its end", after, CURRENT, generation=2, previous=before)
 
 
@@ -148,9 +148,9 @@ def _kind(simulation: Simulation) -> str:
 def _recorded(
     kind: str, situation: str, result: ReconcileResult, expected: str, *, generation: int = 1, previous: object = None
 ) -> Recorded:
-    memory, report = result.memory, result.report
-    now = result.memory.completed_at or result.memory.started_at or START
-    status = STATUSES[kind].of(memory, report, previous, generation, now).dump()
+    state, report = result.state, result.report
+    now = result.state.completed_at or result.state.started_at or START
+    status = STATUSES[kind].of(state, report, previous, generation, now).dump()
     deleting = report.phase is Phase.DELETING
     found = an_object(kind, status, generation=generation, deleting=deleting)
     return Recorded(situation, found, expected)

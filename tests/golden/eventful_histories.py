@@ -16,9 +16,9 @@ from zoneinfo import ZoneInfo
 from cinderbank.client.pruning import retention_verdicts
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention
-from cinderbank.policy.volume_selection import ChildState, child_labels
+from cinderbank.policy.volume_selection import child_labels
 from tests.golden.make_run_decisions import at_last_site, rows_of
-from tests.golden.run_histories import History
+from tests.golden.run_histories import History, PolicyBackupState
 
 try:
     from cinderbank.policy.clock_jumps import with_plausible_times
@@ -91,22 +91,22 @@ def object_of(backup, times, has_trigger):
         labels["cinderbank.io/repeat"] = child.attempt.to_label()
     metadata = {"name": child.name, "labels": labels, "annotations": backup.about.tags}
     metadata["creationTimestamp"] = f"{times['api'] - timedelta(minutes=1):%FT%TZ}"
-    if backup.state is ChildState.LEAVING:
+    if backup.state is PolicyBackupState.LEAVING:
         metadata["deletionTimestamp"] = metadata["creationTimestamp"]
     spec = {"source": {"volumeID": child.volume_id}, "hold": child.hold, "tags": backup.about.tags}
     if child.set_name:
         spec["set"] = {"name": child.set_name, "size": child.set_size}
     if backup.server:
         spec["server"] = backup.server.dump()
-    conditions = {"Together": not child.is_apart, "Banked": backup.state is not ChildState.LOST}
+    conditions = {"Together": not child.is_apart, "Banked": backup.state is not PolicyBackupState.LOST}
     if child.has_hooks:
         conditions["Consistent"] = child.is_consistent
     status = {"conditions": [{"type": name, "status": str(holds)} for name, holds in conditions.items()]}
     status["startTime"] = f"{times['end'] - timedelta(minutes=1):%FT%TZ}"
-    if backup.state is not ChildState.FAILED:
+    if backup.state is not PolicyBackupState.FAILED:
         status["snapshotTime"] = f"{times['cloud']:%FT%TZ}"
-    if backup.state is not ChildState.WORKING:
-        status["phase"] = "Failed" if backup.state is ChildState.FAILED else "Completed"
+    if backup.state is not PolicyBackupState.WORKING:
+        status["phase"] = "Failed" if backup.state is PolicyBackupState.FAILED else "Completed"
         status["outcome"] = {"final": True}
         status["completionTime"] = f"{times['end'] + timedelta(minutes=1):%FT%TZ}"
     return {"kind": "VolumeBackup", "metadata": metadata, "spec": spec, "status": status}
@@ -140,7 +140,7 @@ def letters(verdicts):
             return "D"
         return "F" if RetentionReason.NEWEST_FAILED in verdict.why else "K"
 
-    return {name: letter(each) for name, each in sorted(verdicts.items()) if each.child.state is ChildState.GOOD}
+    return {name: letter(each) for name, each in sorted(verdicts.items()) if each.child.state is PolicyBackupState.GOOD}
 
 
 if __name__ == "__main__":

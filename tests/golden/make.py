@@ -54,7 +54,7 @@ def main(kind: str, directory: Path) -> None:
         meter = ProgressMeter(len(data), lambda progress: None)
         geometry = Geometry(len(data), CHUNK_BYTES, 4)
         run_backup(transfer, bank, glance.api(), meter, geometry)
-        bank.seal(SITE, backup_id, VOLUME)
+        bank.commit(SITE, backup_id, VOLUME)
         digest = hashlib.sha512(data).hexdigest()
         made.append({"site": SITE, "id": backup_id, "size_bytes": len(data), "sha512": digest})
     for key, body in store.objects.items():

@@ -68,7 +68,7 @@ class Story:
 
     def back_up(self, number, letters, site=SITE):
         self.write(number, letters, site)
-        self.bank(site).seal(site, numbered(number), VOLUME)
+        self.bank(site).commit(site, numbered(number), VOLUME)
         self.backups[site, numbered(number)] = content(letters)
 
     def copy(self, source, number, site):

@@ -22,27 +22,26 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupSelector
 from cinderbank.policy.consistency_groups import newest_group_members, recovery_points
 from cinderbank.policy.retention import backups_in_kept_groups, evaluate_retention
-from cinderbank.policy.volume_selection import ChildState
 from tests.fakes.server_sets import choose_server_set
-from tests.golden.run_histories import History
+from tests.golden.run_histories import History, PolicyBackupState
 
 ZONE = ZoneInfo("UTC")
 
 
 def read_histories(backups):
     """The history of each volume name, as a restore and a standby read it from the bank."""
-    members = [Backup.of(each.about) for each in backups if each.state is ChildState.GOOD]
+    members = [Backup.of(each.about) for each in backups if each.state is PolicyBackupState.GOOD]
     by_key = {each.key: each for each in members}
     sites = {key.site: SiteListing(key.site) for key in by_key}
     for site, backup_id, volume_id in by_key:
-        sites[site].volumes[volume_id] = sites[site].shelf(volume_id).with_backup(backup_id, None)
+        sites[site].volumes[volume_id] = sites[site].listing_of(volume_id).with_backup(backup_id, None)
     reader = HistoryReader(sites.get, lambda keys: map(by_key.get, keys))
     names = sorted({each.source_name for each in members})
     return {name: reader.history(each.key for each in reversed(members) if each.source_name == name) for name in names}
 
 
 def rows_of(backups):
-    faults = {ChildState.GOOD: "", ChildState.LOST: "damaged"}
+    faults = {PolicyBackupState.GOOD: "", PolicyBackupState.LOST: "damaged"}
     return [Backup.of(it.about, faults[it.state]) for it in backups if it.state in faults]
 
 

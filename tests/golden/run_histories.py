@@ -11,8 +11,14 @@ from cinderbank import lineage
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.bank.catalog.listing import first_id
 from cinderbank.policy.retention import RetentionReason, RetentionRules
-from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, child_name, run_label
+from cinderbank.policy.volume_selection import RetryAttempt, child_name, run_label
 from cinderbank.ports.bank import BackupDescription
+
+try:
+    from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
+except ImportError:  # version 0.6.0
+    from cinderbank.policy.volume_selection import Child as PolicyBackup
+    from cinderbank.policy.volume_selection import ChildState as PolicyBackupState
 
 START = datetime(2026, 3, 1, 23, 57, tzinfo=UTC)
 """Some runs cross midnight."""
@@ -21,10 +27,10 @@ START = datetime(2026, 3, 1, 23, 57, tzinfo=UTC)
 @dataclass
 class Backup:
     about: BackupDescription
-    state: ChildState
+    state: PolicyBackupState
     server: ServerDescription | None
     policy: str = ""
-    child: Child | None = None
+    child: PolicyBackup | None = None
 
 
 @dataclass
@@ -156,18 +162,18 @@ class History:
                 set_name = child_name(policy.name, self.volume_id(members[0]), at)
                 common |= {"set_name": set_name, "set_size": len(members), "is_apart": is_partial or self.chance(0.1)}
             for name in members:
-                if self.add_child(policy, name, at, common).state is ChildState.FAILED:
+                if self.add_child(policy, name, at, common).state is PolicyBackupState.FAILED:
                     failed.append(name)
         return failed
 
     def add_child(self, policy, name, at, fields):
         volume_id = self.volume_id(name)
-        child = Child(
+        child = PolicyBackup(
             name=child_name(policy.name, volume_id, at),
             uid="",
             volume_id=volume_id,
             run_at=at,
-            state=ChildState.GOOD,
+            state=PolicyBackupState.GOOD,
             point_at=at,
             **fields,
         )
@@ -223,9 +229,9 @@ class History:
             metadata, {}, {**tags, lineage.OBJECT_TAG: f"team/{backup_name}"}, 0,
             server=server and server.model_dump_json(by_alias=True),
         )  # fmt: skip
-        state = ChildState.GOOD
+        state = PolicyBackupState.GOOD
         if self.chance(self.failure_rate):
-            bad = ChildState.FAILED, ChildState.LOST, ChildState.WORKING, ChildState.LEAVING
+            bad = PolicyBackupState.FAILED, PolicyBackupState.LOST, PolicyBackupState.WORKING, PolicyBackupState.LEAVING
             (state,) = self.random.choices(bad, (12, 3, 1, 1))
         self.backups.append(Backup(about, state, server))
         return self.backups[-1]

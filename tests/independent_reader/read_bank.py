@@ -88,10 +88,10 @@ class Bank:
         need(UUID.fullmatch(header["bank_id"]), "bank.json: no bank id")
         self.bank_id: str = header["bank_id"]
 
-    def get(self, key: str, most: int) -> bytes:
+    def get(self, key: str, maximum: int) -> bytes:
         path = self.directory / key
         need(path.is_file(), f"{key} is missing")
-        need(path.stat().st_size <= most, f"{key} is larger than {most} bytes")
+        need(path.stat().st_size <= maximum, f"{key} is larger than {maximum} bytes")
         return path.read_bytes()
 
     @staticmethod
@@ -156,18 +156,18 @@ class Bank:
     def manifest(self, site: str, backup: str) -> tuple[dict[str, Any], bool]:
         need(SITE.fullmatch(site) and ULID.fullmatch(backup), "no such site or backup")
         base = f"sites/{site}"
-        seals = list((self.directory / base / "seals").glob(f"{backup}.*"))
-        need(len(seals) == 1, f"{backup} has {len(seals)} seals")
+        commit_records = list((self.directory / base / "seals").glob(f"{backup}.*"))
+        need(len(commit_records) == 1, f"{backup} has {len(commit_records)} seals")
         need(not (self.directory / base / "tombs" / backup).exists(), f"{backup} is deleted")
-        volume = seals[0].name.partition(".")[2]
-        need(UUID.fullmatch(volume), f"{seals[0].name} is no seal")
+        volume = commit_records[0].name.partition(".")[2]
+        need(UUID.fullmatch(volume), f"{commit_records[0].name} is no seal")
         key = f"{base}/seals/{backup}.{volume}"
-        seal = self.mark(self.get(key, 65536), key, "cinderbank-seal")
-        need(seal["state"] == "OK", f"{backup} is {seal['state']}")
+        commit_record = self.mark(self.get(key, 65536), key, "cinderbank-seal")
+        need(commit_record["state"] == "OK", f"{backup} is {commit_record['state']}")
         key = f"{base}/backups/{volume}/{backup}/manifest"
         body = self.get(key, MAX_JSON)
         digest = "sha256:" + hashlib.sha256(body).hexdigest()
-        need(digest == seal["manifest"], f"{key} is not the one that was sealed")
+        need(digest == commit_record["manifest"], f"{key} is not the one that was sealed")
         encrypted = body.startswith(b"OSBK")
         if encrypted:
             body = self.open_envelope(key, body, None, True)

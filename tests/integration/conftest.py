@@ -5,17 +5,17 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.kube.client import KubeApi
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
 
 
 @pytest.fixture(scope="module")
-def stage() -> RealServices:
-    return RealServices(required_rig())
+def stage() -> RealSites:
+    return RealSites(required_test_env())
 
 
 @pytest.fixture(scope="module")
-def site(stage: RealServices) -> RealSite:
+def site(stage: RealSites) -> RealSite:
     """Installed anew for each module: one of them takes the CRDs away."""
     found = stage.site("a")
     found.install()

@@ -17,7 +17,7 @@ from tests.environment.helm import helm
 from tests.fixtures.cloud import until
 from tests.fixtures.docs import shell
 from tests.fixtures.namespace import Object, phase_of
-from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, RealServices, RealSite
+from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, RealSite, RealSites
 
 SECONDS = 240
 KEPT_BY, POLICY, FINALIZER = "cinderbank.io/kept-by", "cinderbank.io/reclaim-policy", "cinderbank.io/swap"
@@ -66,9 +66,9 @@ class Installed:
         with patch.dict(os.environ, KUBECONFIG=str(kubeconfig)):
             self.api = connect(5, 30, pool_size=2)
 
-    def volume(self, name: str, source=CSI, *, annotations=None, policy="Retain", **claim) -> Object:
+    def volume(self, name: str, source=CSI, *, annotations=None, policy="Retain", **pvc) -> Object:
         spec = {**SHARED, **source, "capacity": {"storage": "1Gi"}, "persistentVolumeReclaimPolicy": policy}
-        spec["claimRef"] = {"namespace": self.team.name, "name": name, **claim}
+        spec["claimRef"] = {"namespace": self.team.name, "name": name, **pvc}
         metadata = {"name": self.named(name), "labels": {"test": self.suffix}, "annotations": annotations or {}}
         return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
 
@@ -88,7 +88,7 @@ class Installed:
         ]
         reopened = [self.volume("reopened", annotations=KEPT), self.volume("reserved")]
         reopened.append(self.volume("reopened-to-delete", annotations=KEPT, policy="Delete"))
-        claims = [
+        pvcs = [
             {
                 "apiVersion": "v1",
                 "kind": "PersistentVolumeClaim",
@@ -98,7 +98,7 @@ class Installed:
             for each in bound
         ]
         account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}
-        self.team.apply(account, *claims, *bound, *released, *reopened, pod("db", "bound"), pod("web"))
+        self.team.apply(account, *pvcs, *bound, *released, *reopened, pod("db", "bound"), pod("web"))
         self.home.apply(account, pod("job"))
         self.other.apply(account, pod("db", "data"))
         for volumes, phase in ((bound, "Bound"), (released, "Released"), (reopened, "Available")):
@@ -107,7 +107,7 @@ class Installed:
         for refusal in (
             lambda: self.creates(self.volume("new", OTHER_CSI)),
             lambda: self.changes("kept", reclaim("Delete")),
-            lambda: self.changes_claim(annotated({"a": "b"})),
+            lambda: self.changes_pvc(annotated({"a": "b"})),
             lambda: self.deletes_pod(self.team.name, "web"),
         ):
             until(lambda: "cinderbank may" in refusal(), SECONDS, "the admission policies")  # noqa: B023
@@ -125,7 +125,7 @@ class Installed:
     def changes(self, name: str, change: Object) -> str:
         return refusal_of(self.api.merge_patch, f"{persistent_volume_path(self.named(name))}?dryRun=All", change)
 
-    def changes_claim(self, change: Object) -> str:
+    def changes_pvc(self, change: Object) -> str:
         return refusal_of(self.api.merge_patch, f"{pvc_path(self.team.name, 'bound')}?dryRun=All", change)
 
     def deletes(self, name: str) -> str:
@@ -137,11 +137,11 @@ class Installed:
         return refusal_of(self.api.delete, f"{namespace_path(namespace)}/pods/{name}", uid, dryRun=["All"])
 
 
-def pod(name: str, *claims: str) -> Object:
+def pod(name: str, *pvcs: str) -> Object:
     spec = {
         "containers": [{"name": "main", "image": "localhost/none"}],
         "schedulingGates": [{"name": "cinderbank.io/test"}],
-        "volumes": [{"name": each, "persistentVolumeClaim": {"claimName": each}} for each in claims],
+        "volumes": [{"name": each, "persistentVolumeClaim": {"claimName": each}} for each in pvcs],
     }
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
@@ -155,7 +155,7 @@ def refusal_of(request, *arguments, **options) -> str:
 
 
 @pytest.fixture(scope="module")
-def operator(stage: RealServices) -> Iterator[Installed]:
+def operator(stage: RealSites) -> Iterator[Installed]:
     found = Installed(stage.site("a"))
     try:
         found.install()
@@ -230,8 +230,8 @@ def test_it_changes_nothing_else_of_a_volume(operator: Installed, name: str, cha
     assert refusal in operator.changes(name, change)
 
 
-def test_of_a_claim_it_changes_only_its_finalizer(operator: Installed) -> None:
-    assert operator.changes_claim({}) == ""
+def test_of_a_pvc_it_changes_only_its_finalizer(operator: Installed) -> None:
+    assert operator.changes_pvc({}) == ""
     for change in (
         {"metadata": {"finalizers": [FINALIZER]}},
         {"metadata": {"finalizers": [PROTECTION, "example.org/other"]}},
@@ -239,14 +239,14 @@ def test_of_a_claim_it_changes_only_its_finalizer(operator: Installed) -> None:
         annotated({"a": "b"}),
         {"spec": {"volumeAttributesClassName": "fast"}},
     ):
-        assert "only its own finalizer" in operator.changes_claim(change), change
+        assert "only its own finalizer" in operator.changes_pvc(change), change
     path = pvc_path(operator.team.name, "bound-kept")
     for finalizers in ([PROTECTION, FINALIZER], [PROTECTION]):
         changed = operator.api.merge_patch(path, {"metadata": {"finalizers": finalizers}})
         assert changed["metadata"]["finalizers"] == finalizers
 
 
-def test_it_deletes_only_pods_with_claims_and_those_of_its_jobs(operator: Installed) -> None:
+def test_it_deletes_only_pods_with_pvcs_and_those_of_its_jobs(operator: Installed) -> None:
     assert operator.deletes_pod(operator.team.name, "db") == ""
     assert operator.deletes_pod(operator.home.name, "job") == ""
     assert "only Pods that use" in operator.deletes_pod(operator.team.name, "web")
@@ -271,16 +271,16 @@ def _uninstall_warnings(operator: Installed, **counts: str | None) -> str:
     )
 
 
-def test_an_uninstallation_warns_of_a_swap(operator: Installed) -> None:
-    for swaps, is_told in ((None, False), ("0", False), ("2", True)):  # an earlier release does not count them
-        said = _uninstall_warnings(operator, backups="0", restores="3", swaps=swaps)
+def test_an_uninstallation_warns_of_a_rollback(operator: Installed) -> None:
+    for rollbacks, is_told in ((None, False), ("0", False), ("2", True)):  # an earlier release does not count them
+        said = _uninstall_warnings(operator, backups="0", restores="3", rollbacks=rollbacks)
         assert "(backups: 0, restores: 3)" in said
         assert ("being replaced (2) may stay Terminating" in said) == is_told
 
 
 def test_an_uninstallation_warns_of_a_cluster_bank(operator: Installed) -> None:
     for count, is_told in ((None, False), ("1", True), ("0", False)):
-        said = _uninstall_warnings(operator, backups="0", restores="0", swaps="0", clusterBanks=count)
+        said = _uninstall_warnings(operator, backups="0", restores="0", rollbacks="0", clusterBanks=count)
         assert ("delete cbank" in said) == is_told
         assert "unfinished operations" not in said
 

@@ -13,7 +13,7 @@ from cinderbank.metrics import GAUGES, Metrics
 from tests.environment.helm import helm
 from tests.environment.up import up
 from tests.fixtures.prometheus import CHART, DASHBOARD, RULES
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 
 BANK = 'namespace="shop",name="main"'
 POLICY = 'namespace="shop",name="nightly"'
@@ -291,7 +291,7 @@ CASES["old backups of a team are a warning"] = ("CinderbankTeamRPONotMet", POLIC
 @pytest.fixture(scope="module")
 def promtool() -> str:
     if shutil.which("promtool") is None:
-        required_rig()
+        required_test_env()
         up(only=("promtool",))
     return "promtool"
 

@@ -56,7 +56,7 @@ def operator(site: RealSite, home: Namespace, store: S3Store) -> Iterator[Operat
             "CINDERBANK_RESYNC_INTERVAL_SECONDS": "5",
         }
     )
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     running.start()
     s3 = site.stage.environment
     keys = {"access-key-id": s3["S3_ACCESS_KEY"], "secret-access-key": s3["S3_SECRET_KEY"]}
@@ -81,7 +81,7 @@ def intact(status: Object) -> str:
     return condition({"status": status}, "Intact")["status"]
 
 
-def test_a_bank_that_is_whole(home: Namespace, operator: OperatorProcess, store: S3Store) -> None:
+def test_a_bank_that_is_intact(home: Namespace, operator: OperatorProcess, store: S3Store) -> None:
     home.apply(a_check("whole", level="Full"))
     status = ended(home, "whole")
     assert (status["phase"], intact(status)) == ("Completed", "True")

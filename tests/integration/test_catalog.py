@@ -14,7 +14,7 @@ from cinderbank.facts import PointKey
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample
-from tests.fakes.many_backups import numbered, numbered_id, seal_body, seal_one
+from tests.fakes.many_backups import commit_one, commit_record_body, numbered, numbered_id
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
 from tests.fixtures.operator_process import OperatorProcess
 from tests.fixtures.site import RealSite
@@ -45,9 +45,9 @@ def store(site: RealSite, home: Namespace) -> Iterator[S3Store]:
     StoredBank(found, SITE).open()
     back_up(found, sample("tz"))
     for number in (1, 2, 3):
-        seal_one(found, numbered(number, OTHER_SITE))
-    seal_one(found, numbered(4), volume_name=HOSTILE, tags={"argocd.argoproj.io/instance": "x"})
-    seal_body(found, numbered(5), b'{"phase":"Completed"}')
+        commit_one(found, numbered(number, OTHER_SITE))
+    commit_one(found, numbered(4), volume_name=HOSTILE, tags={"argocd.argoproj.io/instance": "x"})
+    commit_record_body(found, numbered(5), b'{"phase":"Completed"}')
     found.put(f"sites/{SITE}/seals/a/b", b"?")
     yield found
     found.delete_many([row.key for row in found.list_keys("")])
@@ -63,7 +63,7 @@ def operator(site: RealSite, home: Namespace, store: S3Store) -> Iterator[Operat
             "CINDERBANK_RESYNC_INTERVAL_SECONDS": "5",
         }
     )
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     running.start()
     s3 = site.stage.environment
     keys = {"access-key-id": s3["S3_ACCESS_KEY"], "secret-access-key": s3["S3_SECRET_KEY"]}

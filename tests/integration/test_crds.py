@@ -15,7 +15,7 @@ import yaml
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.facts import (
     BackupId,
     ChunkPresence,
@@ -30,21 +30,21 @@ from cinderbank.facts import (
 )
 from cinderbank.kube.status_writer import apply_status
 from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlacement
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from cinderbank.runs.state import (
-    Memory,
     Phase,
     RecordedError,
     RunOutcome,
     RunReport,
+    RunState,
     StepIntent,
     TempResource,
     Transport,
 )
 from tests.environment.cluster import ApiError, Cluster
-from tests.environment.kubernetes import cluster as rig_cluster
+from tests.environment.kubernetes import cluster as env_cluster
 from tests.fixtures.namespace import Namespace, Refused
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 from tests.fixtures.site import install
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -61,7 +61,7 @@ Object = dict[str, Any]
 @pytest.fixture(scope="module")
 def cluster() -> Cluster:
     """The cluster of site a, with deploy/ applied; no OpenStack is needed here."""
-    found = rig_cluster(required_rig(), "a")
+    found = env_cluster(required_test_env(), "a")
     install(in_namespace(found, OPERATOR_NAMESPACE))
     return found
 
@@ -107,13 +107,13 @@ CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 
 def backup(**spec: Any) -> Object:
     # A bank that is not there, so that an operator beside us leaves the object alone.
-    least = {"source": {"volumeID": VOLUME}, "cloudCredentialsRef": CLOUD, "bankRef": {"name": "none"}}
-    return an_object("VolumeBackup", least, {"spec": spec})
+    minimum = {"source": {"volumeID": VOLUME}, "cloudCredentialsRef": CLOUD, "bankRef": {"name": "none"}}
+    return an_object("VolumeBackup", minimum, {"spec": spec})
 
 
 def restore(**spec: Any) -> Object:
-    least = {"source": {"backupRef": {"name": "none"}}, "cloudCredentialsRef": CLOUD}
-    return an_object("VolumeRestore", least, {"spec": spec})
+    minimum = {"source": {"backupRef": {"name": "none"}}, "cloudCredentialsRef": CLOUD}
+    return an_object("VolumeRestore", minimum, {"spec": spec})
 
 
 def bank(s3: Object | None = None, **spec: Any) -> Object:
@@ -128,8 +128,8 @@ def path_of(namespace: Namespace, body: Object, part: str = "") -> str:
 
 
 def create(cluster: Cluster, namespace: Namespace, body: Object) -> Object:
-    collection = path_of(namespace, body).rsplit("/", 1)[0]
-    made: Object = cluster.request("POST", collection, body)
+    list_path = path_of(namespace, body).rsplit("/", 1)[0]
+    made: Object = cluster.request("POST", list_path, body)
     return made
 
 
@@ -387,20 +387,20 @@ REPLACE = {"mode": "Replace", "oldVolume": "pv"}
 SET = {"name": "db", "size": 3}
 
 
-def into_claim(claim: Object, **spec: Any) -> Object:
-    return restore(target={"persistentVolumeClaim": {"name": "data", **claim}}, **spec)
+def into_pvc(pvc: Object, **spec: Any) -> Object:
+    return restore(target={"persistentVolumeClaim": {"name": "data", **pvc}}, **spec)
 
 
 @pytest.mark.parametrize(
     "body",
     [
-        into_claim({"mode": "Reserve", "reclaimPolicy": "Inherit"}, source=MAY_BE_EMPTY),
-        into_claim({"mode": "Create"}, mappings={"storageClass": {f"{n:0255}": "x" * 255 for n in range(64)}}),
-        into_claim({**REPLACE, "oldVolume": "", "set": SET}),
-        into_claim(REPLACE, source=UNDO),
+        into_pvc({"mode": "Reserve", "reclaimPolicy": "Inherit"}, source=MAY_BE_EMPTY),
+        into_pvc({"mode": "Create"}, mappings={"storageClass": {f"{n:0255}": "x" * 255 for n in range(64)}}),
+        into_pvc({**REPLACE, "oldVolume": "", "set": SET}),
+        into_pvc(REPLACE, source=UNDO),
     ],
 )
-def test_each_way_into_a_claim_is_accepted(cluster: Cluster, namespace: Namespace, body: Object) -> None:
+def test_each_way_into_a_pvc_is_accepted(cluster: Cluster, namespace: Namespace, body: Object) -> None:
     made = create(cluster, namespace, body)
     assert with_changes(made["spec"], body["spec"]) == made["spec"]
 
@@ -408,24 +408,24 @@ def test_each_way_into_a_claim_is_accepted(cluster: Cluster, namespace: Namespac
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        (into_claim({"mode": "Replace"}), "Replace needs oldVolume"),
-        (into_claim({"oldVolume": "pv"}), "Replace needs oldVolume"),
-        (into_claim({**REPLACE, "mode": "Reserve"}), "Replace needs oldVolume"),
-        (into_claim({"mode": "Reserve", "set": SET}), "set needs the mode Replace"),
-        (into_claim({**REPLACE, "set": {**SET, "size": 0}}), "greater than or equal to 1"),
-        (into_claim(REPLACE, drill=True), "with drill, only volumeType"),
-        (into_claim(REPLACE, source={"undoRef": {"name": "rollback"}}), ONE_BACKUP),
-        (into_claim({"mode": "Reserve"}, source=UNDO), "source.undoRef needs"),
+        (into_pvc({"mode": "Replace"}), "Replace needs oldVolume"),
+        (into_pvc({"oldVolume": "pv"}), "Replace needs oldVolume"),
+        (into_pvc({**REPLACE, "mode": "Reserve"}), "Replace needs oldVolume"),
+        (into_pvc({"mode": "Reserve", "set": SET}), "set needs the mode Replace"),
+        (into_pvc({**REPLACE, "set": {**SET, "size": 0}}), "greater than or equal to 1"),
+        (into_pvc(REPLACE, drill=True), "with drill, only volumeType"),
+        (into_pvc(REPLACE, source={"undoRef": {"name": "rollback"}}), ONE_BACKUP),
+        (into_pvc({"mode": "Reserve"}, source=UNDO), "source.undoRef needs"),
         (restore(source=UNDO), "source.undoRef needs"),
-        (into_claim(REPLACE, source=MAY_BE_EMPTY), "source.bank.emptyIfNone needs"),
+        (into_pvc(REPLACE, source=MAY_BE_EMPTY), "source.bank.emptyIfNone needs"),
         (restore(source=MAY_BE_EMPTY), "source.bank.emptyIfNone needs"),
         (
-            into_claim({"mode": "Reserve"}, source={**NO_BACKUP, "bank": {**OR_EMPTY, "backupID": BACKUP}}),
+            into_pvc({"mode": "Reserve"}, source={**NO_BACKUP, "bank": {**OR_EMPTY, "backupID": BACKUP}}),
             "emptyIfNone needs a selector",
         ),
     ],
 )
-def test_a_wrong_way_into_a_claim_is_refused(cluster: Cluster, namespace: Namespace, body: Object, words: str) -> None:
+def test_a_wrong_way_into_a_pvc_is_refused(cluster: Cluster, namespace: Namespace, body: Object, words: str) -> None:
     with pytest.raises(ApiError, match=re.escape(words)):
         create(cluster, namespace, body)
 
@@ -443,7 +443,7 @@ def test_an_object_that_nobody_has_seen_says_so(cluster: Cluster, namespace: Nam
     assert status["phase"] == "Pending"
 
 
-FULL = BackupMemory(
+FULL = BackupState(
     backup_id=BACKUP,
     site="paris-1",
     started_at=NOW,
@@ -492,8 +492,8 @@ def test_a_full_status_is_kept_to_the_last_field(cluster: Cluster, namespace: Na
     assert VolumeBackupStatus.remembered(found) == FULL
 
     warned = (RunWarning("VolumeTypeSubstituted", "another"),)
-    shared = {each.name: getattr(FULL, each.name) for each in fields(Memory)}
-    restored = RestoreMemory(
+    shared = {each.name: getattr(FULL, each.name) for each in fields(RunState)}
+    restored = RestoreState(
         **shared | {"transport": Transport.QCOW2},
         created_volume_id=VolumeId(OTHER_VOLUME),
         image_proven=ImageId("i-1"),
@@ -518,8 +518,8 @@ def test_status_by_server_side_apply_replaces_the_default(cluster: Cluster, name
     create(cluster, namespace, body)
     words = ("apply", "--server-side", "--subresource=status", "--field-manager=test", "-f", "-")
     identity = {key: body[key] for key in ("apiVersion", "kind", "metadata")}
-    for report, memory in ((REPORT, replace(FULL, intents=())), (REPORT, BackupMemory(backup_id=BACKUP))):
-        status = VolumeBackupStatus.of(memory, report, None, 1, NOW).dump()
+    for report, state in ((REPORT, replace(FULL, intents=())), (REPORT, BackupState(backup_id=BACKUP))):
+        status = VolumeBackupStatus.of(state, report, None, 1, NOW).dump()
         namespace.run(*words, stdin=json.dumps({**identity, "status": status}))
         assert cluster.request("GET", path_of(namespace, body))["status"] == status
 
@@ -529,7 +529,7 @@ def test_the_operator_clears_a_field_that_someone_else_has_written(cluster, name
     create(cluster, namespace, body)
     edited = api.merge_patch(f"{path_of(namespace, body)}/status", {"status": {"transport": "Ceph"}})
     assert edited["status"]["transport"] == "Ceph"
-    status = VolumeBackupStatus.of(BackupMemory(backup_id=BACKUP), REPORT, None, 1, NOW).dump()
+    status = VolumeBackupStatus.of(BackupState(backup_id=BACKUP), REPORT, None, 1, NOW).dump()
     assert apply_status(api, edited, status)["status"] == status
 
 
@@ -562,8 +562,8 @@ def test_the_columns_show_how_it_goes(cluster: Cluster, namespace: Namespace) ->
         (Condition("Ready", "False", "InProgress", "copying"),),
         TransferProgress(100, 41, rate_bytes_per_second=212 * 2**20, eta_seconds=200),
     )
-    memory = BackupMemory(backup_id=BACKUP, source=FULL.source, snapshot_taken_at=NOW)
-    status = VolumeBackupStatus.of(memory, moving, None, 1, NOW).dump()
+    state = BackupState(backup_id=BACKUP, source=FULL.source, snapshot_taken_at=NOW)
+    status = VolumeBackupStatus.of(state, moving, None, 1, NOW).dump()
     cluster.request("PATCH", path_of(namespace, body, "/status"), {"status": status})
     said = namespace.run("get", "vbk", body["metadata"]["name"], "-o", "wide")
     heads, line = said.strip().splitlines()

@@ -71,14 +71,14 @@ class UpgradedCluster:
 
     def lacks(self, role: tuple[str, str], namespace: str) -> set[tuple[str, str]]:
         """The rights of that role of today's manifest that the operator does not have in a namespace."""
-        return rights(TODAY[role]["rules"]) - self.has(namespace)
+        return permissions(TODAY[role]["rules"]) - self.has(namespace)
 
     def has(self, namespace: str) -> set[tuple[str, str]]:
         review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview"}
         account = f"--as=system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
         body = json.dumps({**review, "spec": {"namespace": namespace}})
         said = self.home.run("create", account, "--validate=false", "-f", "-", "-o", "json", stdin=body)
-        return rights(json.loads(said)["status"]["resourceRules"])
+        return permissions(json.loads(said)["status"]["resourceRules"])
 
     def assert_is_today_s(self) -> None:
         for crd in json.loads(self.home.run("get", "crd", OURS, "-o", "json"))["items"]:
@@ -120,7 +120,7 @@ class UpgradedCluster:
 SERVING = ("ClusterRole", f"cinderbank-operator:{OPERATOR_NAMESPACE}")
 
 
-def rights(rules) -> set[tuple[str, str]]:
+def permissions(rules) -> set[tuple[str, str]]:
     return {(verb, resource) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
 
 
@@ -157,11 +157,11 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Upgr
     cluster.run(
         'for each in watch replace; do kubectl -n "$TEAM" apply -f deploy/overlays/namespaced/$each-claims.yaml; done'
     )
-    for_claims = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
-    for_claims.add(("list", "pods"))
-    until(lambda: for_claims <= cluster.has(cluster.team.name), 240, "the rights for claims")
-    assert not for_claims & cluster.has("default")
-    assert cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"])
+    for_pvcs = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
+    for_pvcs.add(("list", "pods"))
+    until(lambda: for_pvcs <= cluster.has(cluster.team.name), 240, "the rights for claims")
+    assert not for_pvcs & cluster.has("default")
+    assert cluster.lacks(SERVING, "default") == permissions(TODAY[SERVING]["rules"])
     assert ("create", "jobs") in cluster.lacks(("Role", "cinderbank-jobs"), cluster.team.name)
     [container] = cluster.home.get("deployment", OPERATOR_ACCOUNT)["spec"]["template"]["spec"]["containers"]
     assert container["env"] == [{"name": "CINDERBANK_NAMESPACES", "value": OPERATOR_NAMESPACE}]
@@ -205,7 +205,9 @@ def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluste
         values = f"--set replicas=2 --set 'namespaces={{{cluster.team.name}}}'"
         assert "WARNING" not in cluster.run(f"helm upgrade {RELEASE} {values}")
         assert cluster.home.get("deployment", OPERATOR_ACCOUNT)["spec"]["replicas"] == 2
-        until(lambda: cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"]), 240, "the end of rights")
+        until(
+            lambda: cluster.lacks(SERVING, "default") == permissions(TODAY[SERVING]["rules"]), 240, "the end of rights"
+        )
         cluster.run(f"helm uninstall cinderbank --namespace {OPERATOR_NAMESPACE}")
         assert cluster.home.get("deployment", OPERATOR_ACCOUNT) is None
 

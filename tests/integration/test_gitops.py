@@ -12,7 +12,7 @@ import yaml
 from tests.fixtures.controllers import remove_finalizers
 from tests.fixtures.namespace import Namespace, Object, Refused, condition
 from tests.fixtures.operator_process import OperatorProcess
-from tests.fixtures.site import GROUP, RealServices, RealSite, backup
+from tests.fixtures.site import GROUP, RealSite, RealSites, backup
 from tests.gitops import argocd, flux
 from tests.gitops.every_kind import RECORDERS, recorded
 
@@ -56,7 +56,7 @@ def home(site: RealSite) -> Iterator[Namespace]:
 def operator_of(site: RealSite, namespace: Namespace) -> OperatorProcess:
     settings = {"CINDERBANK_NAMESPACES": namespace.name, "CINDERBANK_BLOCKED_RETRY_SECONDS": "2"}
     running = site.operator(settings)
-    running.log = site.stage.rig.log(f"operator-{namespace.name}")
+    running.log = site.stage.test_env.log(f"operator-{namespace.name}")
     return running
 
 
@@ -115,7 +115,7 @@ def test_nothing_differs_from_git_once_it_was_applied(site: RealSite, home: Name
     other = site.namespace(f"{home.name}-argo")
     other.create()
     running = site.operator({"CINDERBANK_NAMESPACES": f"{home.name},{other.name}"})
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     wanted = manifests()
     try:
         flux_applies(home, wanted)
@@ -230,7 +230,7 @@ def finish_deletion(site: RealSite, crd: str) -> None:
 
 
 @pytest.mark.nightly
-def test_a_crd_that_goes_takes_no_data_along(stage: RealServices) -> None:
+def test_a_crd_that_goes_takes_no_data_along(stage: RealSites) -> None:
     """At site b, as it takes all objects of the kind along; with the rights of an operator of single namespaces,
     which cannot read CRDs."""
     site = stage.site("b")
@@ -253,7 +253,7 @@ def test_a_crd_that_goes_takes_no_data_along(stage: RealServices) -> None:
     home.apply(account, binding)
     finished_backup(site, home, "Delete")
     kubeconfig = site.cluster.kubeconfig_for_service_account(home.name, NAMESPACED)
-    log = stage.rig.log(f"operator-{home.name}")
+    log = stage.test_env.log(f"operator-{home.name}")
     running = OperatorProcess(kubeconfig, log, {"CINDERBANK_NAMESPACES": home.name})
     crd = "volumebackups.cinderbank.io"
     try:

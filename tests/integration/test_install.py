@@ -102,7 +102,7 @@ def test_numbers_stay_as_they_are(folder: Path) -> None:
     assert {"name": "CINDERBANK_CONNECTION_CACHE_SIZE", "value": "1000000"} in container["env"]
 
 
-def test_an_operator_of_single_namespaces_has_no_rights_in_others(folder: Path) -> None:
+def test_an_operator_of_single_namespaces_has_no_permissions_in_others(folder: Path) -> None:
     bindings = [each for each in rendered(folder, "--set 'namespaces={shop,blog}'") if "subjects" in each]
     where = {(each["kind"], each["metadata"].get("namespace")) for each in bindings}
     assert where == {("RoleBinding", each) for each in ("blog", "here", "shop")}
@@ -214,17 +214,17 @@ def test_without_the_right_to_persistent_volumes_the_reason_names_the_file(site:
     site.install_persistent_volumes()
     site.namespace(OPERATOR_NAMESPACE).run("delete", "-f", str(PERSISTENT_VOLUMES))
     with site.operator_api() as api:
-        claims = KubePvcs(api, "default", refusal=None)
+        pvcs = KubePvcs(api, "default", refusal=None)
 
         def refusal() -> str:
             try:
-                claims.has_nodes_in("nova")
+                pvcs.has_nodes_in("nova")
             except Forbidden as error:
                 return error.message
             return ""
 
         until(lambda: "deploy/persistent-volumes.yaml" in refusal(), 240, "the end of the right")
-        assert claims.find_claim("data") is None  # that is in every installation
+        assert pvcs.find_pvc("data") is None  # that is in every installation
 
 
 def images(namespace: Namespace) -> set[str]:

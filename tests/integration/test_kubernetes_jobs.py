@@ -37,7 +37,7 @@ def operator(site: RealSite, home: Namespace, store: S3Store, node: StandInNode)
             "CINDERBANK_RESYNC_INTERVAL_SECONDS": "5",
         }
     )
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     running.start()
     s3 = site.stage.environment
     home.secret("bank", {"access-key-id": s3["S3_ACCESS_KEY"], "secret-access-key": s3["S3_SECRET_KEY"]})

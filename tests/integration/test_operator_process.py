@@ -45,7 +45,7 @@ def operator(site: RealSite, home: Namespace) -> Iterator[OperatorProcess]:
             "CINDERBANK_RESYNC_INTERVAL_SECONDS": "5",
         }
     )
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     running.start()
     yield running
     assert running.stop() == 0
@@ -302,16 +302,16 @@ def test_500_objects_at_start_stay_within_bounds(site: RealSite, crowd: Namespac
     """
     before = versions(crowd)
     running = site.operator({"CINDERBANK_NAMESPACES": crowd.name})
-    running.log = site.stage.rig.log(f"operator-{crowd.name}")
+    running.log = site.stage.test_env.log(f"operator-{crowd.name}")
     try:
         running.start()
         until(lambda: metric(running.fetch("/metrics"), COMPLETED) == MANY, LIMIT_SECONDS, "500")
         spec = {"cloudCredentialsRef": {"secretName": "absent", "cloudName": "x"}}
         crowd.apply(backup("works", source={"volumeID": VOLUME}, **spec))
         crowd.wait("vbk", "works", lambda o: "absent" in str(o.get("status")), seconds=LIMIT_SECONDS)
-        until(lambda: ticks(running.fetch("/metrics")), LIMIT_SECONDS, "its tick in the metrics")
+        until(lambda: reconciliations(running.fetch("/metrics")), LIMIT_SECONDS, "its tick in the metrics")
         page = running.fetch("/metrics")
-        assert ticks(page) < MANY / 10, "those of the one that works, tried again"
+        assert reconciliations(page) < MANY / 10, "those of the one that works, tried again"
         assert running.process is not None
         rss = rss_mib(running.process.pid)
         print(f"{rss:.0f} MiB RSS, {metric(page, 'process_cpu_seconds_total'):.1f} CPU seconds")
@@ -324,7 +324,7 @@ def test_500_objects_at_start_stay_within_bounds(site: RealSite, crowd: Namespac
         running.kill()
 
 
-def ticks(page: str) -> float:
+def reconciliations(page: str) -> float:
     """Of all backups, whatever their result."""
     found = re.findall(r'^cinderbank_ticks_total{kind="VolumeBackup".*} (\S+)$', page, re.M)
     return sum(map(float, found))
@@ -378,7 +378,7 @@ def test_a_namespace_that_is_torn_down_lets_its_objects_go(
     torn = site.namespace(f"{home.name}-torn")
     torn.create()
     running = site.operator({"CINDERBANK_NAMESPACES": torn.name})
-    running.log = site.stage.rig.log(f"operator-{torn.name}")
+    running.log = site.stage.test_env.log(f"operator-{torn.name}")
     running.start()
     try:
         spec = {"cloudCredentialsRef": {"secretName": "absent", "cloudName": "x"}}

@@ -48,8 +48,8 @@ def namespace(site: RealSite) -> Iterator[Namespace]:
 
 
 def policy(name: str = "nightly", **spec: Any) -> Object:
-    least = {"schedule": SCHEDULE, "selector": {"volumeNames": ["v*"]}, "template": TEMPLATE}
-    return {"apiVersion": GROUP, "kind": VOLUME_BACKUP_POLICY, "metadata": {"name": name}, "spec": {**least, **spec}}
+    minimum = {"schedule": SCHEDULE, "selector": {"volumeNames": ["v*"]}, "template": TEMPLATE}
+    return {"apiVersion": GROUP, "kind": VOLUME_BACKUP_POLICY, "metadata": {"name": name}, "spec": {**minimum, **spec}}
 
 
 class MinimalOperator:
@@ -111,7 +111,7 @@ class MinimalOperator:
 
     def open_bank(self, namespace: str, name: str) -> Any:
         """A bank that has every backup."""
-        facts = BankFacts(manifest=True, sealed=True)
+        facts = BankFacts(manifest=True, committed=True)
         bank: Any = StoredBank(self.store, "site-a")
         bank.observe, bank.damaged_backups = lambda site, backup_id: facts, frozenset
         return SimpleNamespace(bank=bank, spec=SimpleNamespace(cluster_bank=None))
@@ -263,7 +263,7 @@ def test_what_is_refused(namespace: Namespace, spec: Object, words: str) -> None
         namespace.apply(policy(**spec))
 
 
-def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Namespace) -> None:
+def test_a_pvc_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Namespace) -> None:
     """Whoever may make a claim may write any volume's name into it."""
     handle = volume_id(2)
     name = f"{namespace.name}-pv"
@@ -292,8 +292,8 @@ def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Name
         },
     )
     try:
-        claims = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
-        namespace.apply(policy(selector=claims))
+        pvcs = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
+        namespace.apply(policy(selector=pvcs))
         found = MinimalOperator(api, namespace).settle()
         assert condition(found, "Ready")["reason"] == "NothingSelected"
     finally:
@@ -304,7 +304,7 @@ def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Name
 def test_the_operator_itself_looks_at_policies(site: RealSite, namespace: Namespace) -> None:
     """The real process: what a person must mend, then what it waits for."""
     running = site.operator({"CINDERBANK_NAMESPACES": namespace.name})
-    running.log = site.stage.rig.log(f"operator-{namespace.name}")
+    running.log = site.stage.test_env.log(f"operator-{namespace.name}")
     running.start()
     try:
         namespace.apply(policy(schedule="61 * * * *"))

@@ -21,7 +21,7 @@ from tests.fixtures.operator_process import OperatorProcess
 from tests.fixtures.site import OPERATOR_ACCOUNT, ROOT, RealSite
 
 SECONDS = 240
-POLICY, CLAIM = (
+POLICY, PVC = (
     yaml.safe_load((ROOT / f"deploy/samples/{each}.yaml").read_text()) for each in ("policy", "claim-filled")
 )
 
@@ -46,8 +46,8 @@ def run_helm(home: Namespace, words: str) -> None:
 
 
 @contextmanager
-def operator(site: RealSite, home: Namespace, log: Path, *, has_rights: bool) -> Iterator[None]:
-    values = f"crds=false,replicas=0,persistentVolumes={json.dumps(has_rights)}"
+def operator(site: RealSite, home: Namespace, log: Path, *, has_permissions: bool) -> Iterator[None]:
+    values = f"crds=false,replicas=0,persistentVolumes={json.dumps(has_permissions)}"
     run_helm(home, f"install cinderbank deploy/chart --set {values} --set 'namespaces={{{home.name}}}'")
     kubeconfig = site.cluster.kubeconfig_for_service_account(home.name, OPERATOR_ACCOUNT)
     process = OperatorProcess(kubeconfig, log, {"CINDERBANK_NAMESPACES": home.name})
@@ -60,10 +60,10 @@ def operator(site: RealSite, home: Namespace, log: Path, *, has_rights: bool) ->
     assert [each for each in lines if each["level"].lower() == "error" or "persistentvolumeclaims" in str(each)] == []
 
 
-def claim(home: Namespace, name: str, annotations: Object) -> str:
+def pvc(home: Namespace, name: str, annotations: Object) -> str:
     """Returns its uid."""
     metadata = {"name": name, "annotations": annotations}
-    home.apply({**CLAIM, "metadata": metadata, "spec": {**CLAIM["spec"], "storageClassName": home.name}})
+    home.apply({**PVC, "metadata": metadata, "spec": {**PVC["spec"], "storageClassName": home.name}})
     return home.get("pvc", name)["metadata"]["uid"]
 
 
@@ -71,12 +71,12 @@ def told(home: Namespace, name: str, reason: str) -> None:
     until(lambda: reason in {each["reason"] for each in home.events(name)}, SECONDS, f"the Event {reason} of {name}")
 
 
-def test_claims_are_watched(site: RealSite, home: Namespace, tmp_path: Path) -> None:
+def test_pvcs_are_watched(site: RealSite, home: Namespace, tmp_path: Path) -> None:
     """Claims are listed only where there is a policy, so the first Events prove the watch."""
-    claim(home, "early", {})
-    with operator(site, home, tmp_path / "log", has_rights=True):
+    pvc(home, "early", {})
+    with operator(site, home, tmp_path / "log", has_permissions=True):
         told(home, "early", "WaitingForPolicy")
-        uid = claim(home, "late", {})
+        uid = pvc(home, "late", {})
         told(home, "late", "WaitingForPolicy")
         home.apply(POLICY)
         home.run("annotate", "pvc", "late", f"{SELECTED_NODE}=node-1")
@@ -90,11 +90,11 @@ def test_claims_are_watched(site: RealSite, home: Namespace, tmp_path: Path) -> 
 
 
 @pytest.mark.nightly
-def test_without_the_rights_they_are_listed_and_nothing_is_logged(
+def test_without_the_permissions_they_are_listed_and_nothing_is_logged(
     site: RealSite, home: Namespace, tmp_path: Path
 ) -> None:
-    uid = claim(home, "data", {SELECTED_NODE: "node-1"})
+    uid = pvc(home, "data", {SELECTED_NODE: "node-1"})
     home.apply(POLICY)
-    with operator(site, home, tmp_path / "log", has_rights=False):
+    with operator(site, home, tmp_path / "log", has_permissions=False):
         told(home, "data", "Filling")
         assert home.get("vrs", uid)["spec"]["target"]["persistentVolumeClaim"]["name"] == "data"

@@ -47,7 +47,7 @@ MADE = (*CHANGED, f"{GROUP}/bankchecks")
 
 
 @pytest.fixture(scope="module")
-def without_optional_rights(cluster: Cluster) -> None:
+def without_optional_permissions(cluster: Cluster) -> None:
     """Other tests leave them installed."""
     files = [
         f"--filename={ROOT}/deploy/{each}.yaml" for each in ("replace-claims", "persistent-volumes", "cluster-banks")
@@ -72,7 +72,7 @@ def test_the_operator_may_do_what_it_does(cluster: Cluster) -> None:
     assert [each for each in asked if not may(cluster, OPERATOR, *each, "any")] == []
 
 
-@pytest.mark.usefixtures("without_optional_rights")
+@pytest.mark.usefixtures("without_optional_permissions")
 def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) -> None:
     asked = [
         *((verb, "batch/jobs") for verb in ("get", "list", "create", "delete")),
@@ -85,7 +85,7 @@ def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) ->
     assert [each for each in asked if may(cluster, OPERATOR, *each, "any")] == []
 
 
-@pytest.mark.usefixtures("without_optional_rights")
+@pytest.mark.usefixtures("without_optional_permissions")
 def test_the_operator_may_do_no_more(cluster: Cluster) -> None:
     asked = [
         *(

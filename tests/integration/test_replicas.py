@@ -19,7 +19,7 @@ from cinderbank.kube.leader_election import LEASE_NAME
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Namespace, Object
 from tests.fixtures.operator_process import ROOT, OperatorProcess
-from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, RealServices, RealSite, backup
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, RealSite, RealSites, backup
 from tests.integration.test_operator_process import LIMIT_SECONDS, VOLUME, metric
 
 pytestmark = pytest.mark.timeout(1200)
@@ -36,7 +36,7 @@ exec "$@"
 
 
 @pytest.fixture(scope="module")
-def site(stage: RealServices) -> RealSite:
+def site(stage: RealSites) -> RealSite:
     """Installed only if it is not yet: this file needs no more than the kinds and the ClusterRole."""
     found = stage.site("a")
     if found.namespace("default").get("clusterrole", f"cinderbank-operator:{OPERATOR_NAMESPACE}") is None:
@@ -52,12 +52,12 @@ def home(site: RealSite) -> Iterator[Namespace]:
     text = (ROOT / "deploy/cinderbank.yaml").read_text()
     text = text.replace(f"namespace: {OPERATOR_NAMESPACE}", f"namespace: {found.name}")
     kinds = ("ServiceAccount", "Role", "RoleBinding")
-    found.apply(*[each for each in yaml.safe_load_all(text) if each["kind"] in kinds], rights(found))
+    found.apply(*[each for each in yaml.safe_load_all(text) if each["kind"] in kinds], permissions(found))
     yield found
     found.delete("namespace", found.name)
 
 
-def rights(home: Namespace) -> Object:
+def permissions(home: Namespace) -> Object:
     group = "rbac.authorization.k8s.io"
     return {
         "apiVersion": f"{group}/v1",
@@ -128,7 +128,7 @@ class Replica(OperatorProcess):
             "CINDERBANK_BLOCKED_RETRY_SECONDS": "1",
             "CINDERBANK_LOG_FORMAT": "text",
         }
-        super().__init__(folder / "none.kubeconfig", site.stage.rig.log(f"{home.name}-{folder.name}"), settings)
+        super().__init__(folder / "none.kubeconfig", site.stage.test_env.log(f"{home.name}-{folder.name}"), settings)
         self.command = ["unshare", "--mount", "sh", "-euc", AS_POD, str(folder), *self.command]
 
     def leads(self) -> bool:

@@ -17,7 +17,7 @@ from cinderbank.kube.client import KubeApi, KubeSecrets
 from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
 from cinderbank.runs.intents import LATE_SECONDS, MADE_IN_CLOUD
-from cinderbank.runs.state import Memory, Phase, RunReport
+from cinderbank.runs.state import Phase, RunReport, RunState
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -28,7 +28,7 @@ from tests.fixtures.namespace import Namespace, Object, Refused
 from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, RealSite, backup
 
 KIND = "VolumeBackup"
-MEMORY = Memory(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")
+MEMORY = RunState(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")
 LIMIT_SECONDS = 180.0
 
 

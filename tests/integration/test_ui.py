@@ -9,7 +9,7 @@ from tests.ui import samples
 from tests.ui.command import command, store, user
 
 
-def test_it_follows_the_cluster_with_the_rights_of_the_user(site: RealSite) -> None:
+def test_it_follows_the_cluster_with_the_permissions_of_the_user(site: RealSite) -> None:
     namespace = site.namespace(f"ui-{os.urandom(4).hex()}")
     namespace.create()
     first = store(site.cluster, namespace.name, samples.point("first", 2))
@@ -39,15 +39,15 @@ def test_it_follows_the_cluster_with_the_rights_of_the_user(site: RealSite) -> N
     namespace.delete("namespace", namespace.name)
 
 
-def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site: RealSite) -> None:
-    """The plan of a rollback needs an operator: tests/ui/life.py and tests/e2e/test_ui.py have the rest of it."""
+def test_each_mutation_needs_the_session_the_permissions_and_a_plan_and_happens_once(site: RealSite) -> None:
+    """The plan of a rollback needs an operator: tests/ui/mutation_scenarios.py and tests/e2e/test_ui.py have the rest of it."""
     namespace = site.namespace(f"ui-{os.urandom(4).hex()}")
     namespace.create()
     good, failed, running = samples.made("db", 9), samples.backup("db", 2, fault="VolumeBusy"), samples.running("db", 5)
     for each in (samples.bank(), good, failed, running):
         store(site.cluster, namespace.name, each)
     volume = {"volume": samples.volume_id("db"), "bank": "main", "credentials": "openstack"}
-    deeds = {
+    mutations = {
         "backup": volume,
         "protect": volume,
         "drill": {"bank": "main", "site": "paris", "backupID": good["status"]["backupID"]},
@@ -67,12 +67,12 @@ def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site
         command(user(site.cluster, namespace.name, "cinderbank-view", "cinderbank-edit")) as editor,
     ):
         until(lambda: editor.call("view", lists=[])["complete"], 120, "the lists")
-        for deed, fields in deeds.items():
-            request, before = {"deed": deed, "namespace": namespace.name, **fields}, versions()
+        for mutation, fields in mutations.items():
+            request, before = {"deed": mutation, "namespace": namespace.name, **fields}, versions()
             assert "You may not" in reader.call("offer", **request)["refusal"]
             assert "You may not" in reader.call("propose", **request)["error"]
             assert "You may not" in editor.call("propose", **request | {"namespace": "default"})["error"]
-            if deed == "rollback":
+            if mutation == "rollback":
                 continue
             plan = {"plan": editor.call("propose", **request)["plan"]}
             for action in ("offer", "propose", "confirm"):
@@ -82,7 +82,7 @@ def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site
             assert "show the plan first" in reader.call("confirm", **plan)["error"]
             assert versions() == before
             result, after = editor.call("confirm", **plan), versions()
-            assert "done" in result and len(after.items() - before.items()) == 1, (deed, result)
+            assert "done" in result and len(after.items() - before.items()) == 1, (mutation, result)
             assert (editor.call("confirm", **plan), versions()) == (result, after)
     deleted = namespace.get("vbk", good["metadata"]["name"])
     assert deleted["spec"]["deletionPolicy"] == "Delete" and "deletionTimestamp" in deleted["metadata"]

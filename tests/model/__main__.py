@@ -11,9 +11,9 @@ from tests.model.schedule import FamilySchedule, Schedule, StaleFamilySchedule, 
 
 
 def explore(
-    protocol: Protocol, first: int, count: int, most: int | None = None, kind: type[Schedule] = Schedule
+    protocol: Protocol, first: int, count: int, maximum: int | None = None, kind: type[Schedule] = Schedule
 ) -> tuple[Counter[str], list[tuple[int, str]]]:
-    """Completed backups by story, and the seeds that lost something; ends after `most` of them."""
+    """Completed backups by story, and the seeds that lost something; ends after `maximum` of them."""
     completed: Counter[str] = Counter()
     lost: list[tuple[int, str]] = []
     for seed in range(first, first + count):
@@ -23,7 +23,7 @@ def explore(
         except Violation as violation:
             lost.append((seed, f"{schedule.story}: {violation}"))
             print("lost", *lost[-1], flush=True)
-            if len(lost) == most:
+            if len(lost) == maximum:
                 break
     return completed, lost
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Generator
 
-from tests.model import families, rolls
+from tests.model import deletion_records, families
 from tests.model.place import ModelLocation, Violation
-from tests.model.store import Intent, Key, Manifest, Request, Seal, is_ok, manifest_key, volume_of
+from tests.model.store import Commit, Intent, Key, Manifest, Request, is_ok, manifest_key, volume_of
 
 Actor = Generator[Request]
 Chain = tuple[Key, ...]
@@ -19,10 +19,10 @@ def writer(place: ModelLocation, session: int, bases: tuple[int, ...], attempt: 
     if store.get("tomb", session):
         return
     yield Request("GET", "seal", session)
-    seal = store.get("seal", session)
-    if seal:
-        if isinstance(seal, Seal):
-            yield from _seal(place, session, seal.manifest)
+    commit_record = store.get("seal", session)
+    if commit_record:
+        if isinstance(commit_record, Commit):
+            yield from _commit(place, session, commit_record.manifest)
         return
     own, checks_links = volume_of(session), place.protocol.bases_are_linked
     for base in bases:
@@ -34,27 +34,27 @@ def writer(place: ModelLocation, session: int, bases: tuple[int, ...], attempt: 
     intent = store.open_intent(session)
     if intent is None:
         return
-    borrowed: list[Chain] = []
+    reused: list[Chain] = []
     hints: set[Key] = set()
     for base in intent.bases:
         if checks_links and volume_of(base) != own and not (yield from families.is_linked(place, own, volume_of(base))):
             continue
-        borrowed += yield from _lent(place, base, hints)
-    if (yield from _store(place, session, attempt, intent.pin, borrowed, hints)):
-        manifest = yield from _to_be_sealed(place, session)
+        reused += yield from _reused(place, base, hints)
+    if (yield from _store(place, session, attempt, intent.pin, reused, hints)):
+        manifest = yield from _to_be_committed(place, session)
         if manifest is not None:
-            yield from _seal(place, session, manifest)
+            yield from _commit(place, session, manifest)
 
 
 def _store(
-    place: ModelLocation, session: int, attempt: int, pin: int, borrowed: list[Chain], hints: set[Key]
+    place: ModelLocation, session: int, attempt: int, pin: int, reused: list[Chain], hints: set[Key]
 ) -> Generator[Request, None, bool]:
     """W3 and W4; False when it gave up."""
     store = place.store
     own = [Key("chunk", session, attempt * 100 + i) for i in range(store.chance.randint(1, 3))]
     places: list[Chain] = [(key,) for key in own]
     pack, written = Key("chunk", session, attempt * 100 + PACK), set[Key]()
-    for chain in borrowed:
+    for chain in reused:
         if place.has_patches and hints and place.patching.random() < 0.7:
             # It may merge the newest patches into its own.
             places.append((*chain[: place.patching.randint(1, len(chain) + 1)], pack))
@@ -83,17 +83,17 @@ def _store(
     return True
 
 
-def _lent(place: ModelLocation, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
+def _reused(place: ModelLocation, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
     """W2: what a base lends. Its block hashes are added to `hints`, whether they exist or not."""
     store = place.store
     manifest = yield from backup_manifest(place, base)
     if manifest is None:
         return []
     yield Request("LIST", "chunk", base)
-    lent = store.chance.sample(sorted(manifest.places), min(2, len(manifest.places)))
+    reusable = store.chance.sample(sorted(manifest.places), min(2, len(manifest.places)))
     hints |= manifest.hints
     looked_at = slice(None) if place.protocol.every_object_of_a_chunk_is_listed else slice(1)
-    found = [chain for chain in lent if all(each in store.objects for each in chain[looked_at])]
+    found = [chain for chain in reusable if all(each in store.objects for each in chain[looked_at])]
     if gone := [each for chain in found for each in chain if each not in store.objects]:
         raise Violation(f"{gone} is borrowed, although it does not exist")
     return found
@@ -103,10 +103,10 @@ def backup_manifest(place: ModelLocation, session: int) -> Generator[Request, No
     """None unless it is a backup: no roll calls it over, it is sealed, and has no tomb."""
     store, rules = place.store, place.protocol
     if rules.base_must_not_be_called_over:
-        known = yield from rolls.read_all(place, volume_of(session))
-        if any(session in roll.over for roll in known.values()):
+        known = yield from deletion_records.read_all(place, volume_of(session))
+        if any(session in deletion_record.over for deletion_record in known.values()):
             return None
-    if rules.base_must_have_no_tomb and not rules.tomb_is_looked_for_after_the_bases_seal:
+    if rules.base_must_have_no_tombstone and not rules.tombstone_is_looked_for_after_the_bases_commit_record:
         yield Request("GET", "tomb", session)
         if store.get("tomb", session):
             return None
@@ -115,46 +115,46 @@ def backup_manifest(place: ModelLocation, session: int) -> Generator[Request, No
         return None
     yield Request("GET", "manifest", session)
     manifest = store.manifest(session)
-    if rules.base_must_have_no_tomb and rules.tomb_is_looked_for_after_the_bases_seal:
+    if rules.base_must_have_no_tombstone and rules.tombstone_is_looked_for_after_the_bases_commit_record:
         yield Request("GET", "tomb", session)
         if store.get("tomb", session):
             return None
     return manifest
 
 
-def _to_be_sealed(place: ModelLocation, session: int) -> Generator[Request, None, Manifest | None]:
+def _to_be_committed(place: ModelLocation, session: int) -> Generator[Request, None, Manifest | None]:
     """W5, about the manifest that is there: it may be that of another attempt."""
     store, rules = place.store, place.protocol
     yield Request("GET", "manifest", session)
     manifest = store.manifest(session)
     if manifest is None:
         return None
-    if rules.intent_must_be_there_before_the_seal:
+    if rules.intent_must_be_there_before_the_commit_record:
         yield Request("GET", "intent", session)
         intent = store.open_intent(session)
         if intent is None:
             return None
-        if intent.pin != manifest.pin and rules.intent_must_be_the_same_before_the_seal:
+        if intent.pin != manifest.pin and rules.intent_must_be_the_same_before_the_commit_record:
             return None
-    if rules.tomb_is_looked_for_before_the_seal:
+    if rules.tombstone_is_looked_for_before_the_commit_record:
         yield Request("GET", "tomb", session)
         if store.get("tomb", session):
             return None
     return manifest
 
 
-def _seal(place: ModelLocation, session: int, manifest: Manifest) -> Actor:
+def _commit(place: ModelLocation, session: int, manifest: Manifest) -> Actor:
     store, rules, bank = place.store, place.protocol, place.bank
     yield Request("PUT", "seal", session)
-    store.answered(lambda: store.create(Key("seal", session), Seal(manifest)))
-    if rules.seal_is_read_back:
+    store.answered(lambda: store.create(Key("seal", session), Commit(manifest)))
+    if rules.commit_record_is_read_back:
         yield Request("GET", "seal", session)
-        if store.get("seal", session) != Seal(manifest):
+        if store.get("seal", session) != Commit(manifest):
             return
         yield Request("GET", "manifest", session)
         if store.manifest(session) != manifest:
             return
-    if rules.tomb_is_looked_for_after_the_seal:
+    if rules.tombstone_is_looked_for_after_the_commit_record:
         yield Request("GET", "tomb", session)
         if store.get("tomb", session):
             return

@@ -2,8 +2,8 @@
 
 from tests.model.actors import Actor
 from tests.model.place import ModelLocation, Violation
-from tests.model.settling import collection_at
-from tests.model.store import Key, Request, Roll, Seal, is_ok
+from tests.model.settling import gc_at
+from tests.model.store import Commit, DeletionRecord, Key, Request, is_ok
 
 
 def copier(source: ModelLocation, target: ModelLocation, passes: int, *, overwrites: bool) -> Actor:
@@ -40,7 +40,7 @@ def _copy_once(source: ModelLocation, target: ModelLocation, *, overwrites: bool
         yield Request("PUT", key.kind, key.session)
         if key.kind == "tomb":
             target.deleted.add(key.session)
-        elif isinstance(value, Roll):
+        elif isinstance(value, DeletionRecord):
             target.deleted |= value.over
         theirs.put(key, value)
 
@@ -56,8 +56,8 @@ def repairer(place: ModelLocation) -> Actor:
         manifest = store.manifest(session)
         if store.get("tomb", session) or manifest is None or not place.whole(session):
             continue
-        is_kept = yield from collection_at(place).keeps(session, manifest)
-        if not is_kept and place.protocol.repair_asks_the_rolls:
+        is_kept = yield from gc_at(place).keeps(session, manifest)
+        if not is_kept and place.protocol.repair_asks_the_deletion_records:
             continue
         yield Request("PUT", "seal", session)
-        store.put(Key("seal", session), Seal(manifest))
+        store.put(Key("seal", session), Commit(manifest))

@@ -3,10 +3,10 @@
 from collections.abc import Generator
 from functools import partial
 
-from tests.model import rolls
+from tests.model import deletion_records
 from tests.model.actors import Actor, close_intent
 from tests.model.place import ModelLocation
-from tests.model.store import VOLUMES, Key, Request, Tomb, is_ok, volume_of
+from tests.model.store import VOLUMES, Key, Request, Tombstone, is_ok, volume_of
 
 
 def delete(place: ModelLocation, session: int, rows: int = 3) -> Actor:
@@ -16,38 +16,38 @@ def delete(place: ModelLocation, session: int, rows: int = 3) -> Actor:
 
 def delete_all(place: ModelLocation, sessions: list[int], rows: int = 3) -> Actor:
     """Each step ends for all sessions before the next begins. Only a place with families gets more than one."""
-    first = sessions if place.protocol.batch_puts_all_tombs_first else sessions[:1]
+    first = sessions if place.protocol.batch_puts_all_tombstones_first else sessions[:1]
     late = sessions[len(first) :]
-    unrolled = []
+    unrecorded = []
     for session in first:
-        if (yield from _put_tomb(place, session)):
-            unrolled.append(session)
-    yield from _end(place, unrolled)
-    unrolled += late
-    if not unrolled:
+        if (yield from _put_tombstone(place, session)):
+            unrecorded.append(session)
+    yield from _end(place, unrecorded)
+    unrecorded += late
+    if not unrecorded:
         return
-    note = partial(_note_families, place, set(unrolled)) if place.has_families else partial(_note, place, *unrolled)
+    note = partial(_note_families, place, set(unrecorded)) if place.has_families else partial(_note, place, *unrecorded)
     while not (yield from note(rows)):
         pass
     for session in late:
-        yield from _put_tomb(place, session)
+        yield from _put_tombstone(place, session)
     yield from _end(place, late)
-    for session in unrolled:
+    for session in unrecorded:
         yield Request("PUT", "tomb", session)
-        place.store.put(Key("tomb", session), Tomb.ROLLED)
+        place.store.put(Key("tomb", session), Tombstone.ROLLED)
 
 
-def _put_tomb(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
+def _put_tombstone(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
     """False if the session has a tomb and a roll already."""
     store, volume = place.store, volume_of(session)
     yield Request("GET", "tomb", session)
-    if store.get("tomb", session) in (None, Tomb.NEVER_LENT):
+    if store.get("tomb", session) in (None, Tombstone.NEVER_REUSED):
         yield Request("PUT", "tomb", session)
         place.deleted.add(session)
-        store.put(Key("tomb", session), Tomb.BEGUN)
-    elif store.get("tomb", session) is Tomb.ROLLED:
-        known = yield from rolls.read_all(place, volume)
-        if any(session in roll.over - roll.live for roll in known.values()):
+        store.put(Key("tomb", session), Tombstone.BEGUN)
+    elif store.get("tomb", session) is Tombstone.ROLLED:
+        known = yield from deletion_records.read_all(place, volume)
+        if any(session in deletion_record.over - deletion_record.live for deletion_record in known.values()):
             return False
     return True
 
@@ -56,7 +56,7 @@ def _end(place: ModelLocation, sessions: list[int]) -> Actor:
     store = place.store
     for session in sessions:
         yield Request("GET", "seal", session)
-        if place.protocol.deleted_backup_loses_its_seal and is_ok(store.get("seal", session)):
+        if place.protocol.deleted_backup_loses_its_commit_record and is_ok(store.get("seal", session)):
             yield Request("DELETE", "seal", session)
             store.delete(Key("seal", session))
     for session in sessions:
@@ -70,37 +70,37 @@ def _end(place: ModelLocation, sessions: list[int]) -> Actor:
 def _note_families(place: ModelLocation, sessions: set[int], rows: int) -> Generator[Request, None, bool]:
     """As `_note`, with one roll for each family."""
     store = place.store
-    found = yield from rolls.make_for_families(place, sessions, rows)
+    found = yield from deletion_records.make_for_families(place, sessions, rows)
     if found is None:
         return False
-    made, volumes, tombs = found
-    for name, roll, _ in made:
+    made, volumes, tombstones = found
+    for name, deletion_record, _ in made:
         yield Request("PUT", "roll", name.session)
-        store.put(name, roll)
+        store.put(name, deletion_record)
     replaced = {key for _, _, older in made for key in older} - {name for name, _, _ in made}
     for key in sorted(replaced):
         yield Request("DELETE", "roll", key.session)
         store.answered(lambda key=key: store.delete(key))
-    return not (yield from rolls.list_tombs(place, volumes, rows)) - tombs
+    return not (yield from deletion_records.list_tombstones(place, volumes, rows)) - tombstones
 
 
 def _note(place: ModelLocation, session: int, rows: int) -> Generator[Request, None, bool]:
     """D2 and D3; False: again, because another backup of the volume was deleted meanwhile."""
     store, rules, volume = place.store, place.protocol, volume_of(session)
-    made = yield from rolls.make(place, volume, {session}, rows)
+    made = yield from deletion_records.make(place, volume, {session}, rows)
     if made is None:
         return False
-    roll, older, tombs = made
+    deletion_record, older, tombstones = made
     name = Key(f"roll/{volume}", session)
     yield Request("PUT", "roll", session)
-    store.put(name, roll)
+    store.put(name, deletion_record)
     for key in older:
         if key != name:
             yield Request("DELETE", "roll", key.session)
             store.answered(lambda key=key: store.delete(key))  # type: ignore[misc]
-    if not rules.tombs_are_listed_after_the_roll:
+    if not rules.tombstones_are_listed_after_the_deletion_record:
         return True
-    return not (yield from rolls.list_tombs(place, {volume}, rows)) - tombs
+    return not (yield from deletion_records.list_tombstones(place, {volume}, rows)) - tombstones
 
 
 def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
@@ -109,20 +109,20 @@ def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
     yield Request("LIST", "chunk", session)
     chunks = store.chunks_of(session)
     yield Request("GET", "tomb", session)
-    tomb = store.get("tomb", session)
+    tombstone = store.get("tomb", session)
     yield Request("GET", "seal", session)
-    if tomb is None:
+    if tombstone is None:
         if is_ok(store.get("seal", session)):
             return  # It is a backup.
         yield Request("PUT", "tomb", session)
         place.deleted.add(session)
-        store.put(Key("tomb", session), Tomb.BEGUN)
-    was_deleted = tomb not in (None, Tomb.NEVER_LENT) and rules.discard_asks_who_was_deleted
-    if was_deleted or (yield from _may_have_lent(place, session)):
+        store.put(Key("tomb", session), Tombstone.BEGUN)
+    was_deleted = tombstone not in (None, Tombstone.NEVER_REUSED) and rules.discard_asks_who_was_deleted
+    if was_deleted or (yield from _may_be_reused(place, session)):
         yield from delete(place, session, rows)
         return
     yield Request("PUT", "tomb", session)
-    store.put(Key("tomb", session), Tomb.NEVER_LENT)
+    store.put(Key("tomb", session), Tombstone.NEVER_REUSED)
     yield Request("DELETE", "intent", session)
     store.delete(Key("intent", session))
     if not rules.discard_lists_chunks_first:
@@ -133,10 +133,10 @@ def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
         store.answered(lambda chunk=chunk: place.free(chunk))  # type: ignore[misc]
 
 
-def _may_have_lent(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
+def _may_be_reused(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
     """By what is there: a seal, a manifest, or a roll that calls it over."""
     store, rules = place.store, place.protocol
-    if rules.discard_looks_for_a_seal:
+    if rules.discard_looks_for_a_commit_record:
         yield Request("GET", "seal", session)
         if is_ok(store.get("seal", session)):
             return True
@@ -150,7 +150,7 @@ def _may_have_lent(place: ModelLocation, session: int) -> Generator[Request, Non
         yield Request("LIST", "chunk", session)
         has_chunks = bool(store.chunks_of(session))
     if has_chunks:
-        known = yield from rolls.read_at(place, set(range(VOLUMES + 1)))
+        known = yield from deletion_records.read_at(place, set(range(VOLUMES + 1)))
     else:
-        known = yield from rolls.read_all(place, volume_of(session))
-    return any(session in roll.over for roll in known.values())
+        known = yield from deletion_records.read_all(place, volume_of(session))
+    return any(session in deletion_record.over for deletion_record in known.values())

@@ -4,12 +4,12 @@ import random
 from collections.abc import Callable
 
 from tests.model.actors import Actor, reader, writer
-from tests.model.collection import Collection
 from tests.model.copying import repairer
 from tests.model.deletion import delete, delete_all, discard
+from tests.model.gc import Gc
 from tests.model.place import ModelLocation
 from tests.model.protocol import Protocol
-from tests.model.settling import collection_at
+from tests.model.settling import gc_at
 from tests.model.store import Key, ModelStore, Request, volume_of
 
 
@@ -52,9 +52,9 @@ class DirectedModel:
         self.place.own.add(session)
         return self.play(writer(self.place, session, bases, attempt))
 
-    def collection(self, breaks_percent: int = 0) -> Player:
+    def gc(self, breaks_percent: int = 0) -> Player:
         """Reads one key a page."""
-        return self.play(collection_at(self.place, breaks_percent, page_rows=1).run())
+        return self.play(gc_at(self.place, breaks_percent, page_rows=1).run())
 
     def reader(self, session: int, backup: int) -> Player:
         return self.play(reader(self.place, session, backup))
@@ -82,13 +82,13 @@ class DirectedModel:
         self.deletion(session).finish()
         if not self.place.protocol.deletion_frees_nothing:
             # D4 follows the rules of a collection that trusts its listings.
-            self.play(Collection(self.place).free(volume_of(session))).finish()
+            self.play(Gc(self.place).free(volume_of(session))).finish()
 
     def discard(self, session: int) -> None:
         self.discarding(session).finish()
 
     def collect(self, breaks_percent: int = 0) -> None:
-        self.collection(breaks_percent).finish()
+        self.gc(breaks_percent).finish()
 
     def half_copy(self, *sessions: int) -> DirectedModel:
         """Another place, to which only the objects of these sessions have been copied, with rolls and links."""

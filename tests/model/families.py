@@ -66,12 +66,12 @@ def named_at_site(place, intents, deleted, rows):
         for kind in MANIFESTS:
             sessions |= {key.session for key in (yield from store.listed(kind, rows))}
         yield from read_all(sessions - deleted)
-        tombs = set()
-        if rules.comparison_lists_tombs_again and not store.has_stale_listings:
-            tombs = {key.session for key in (yield from store.listed("tomb", rows))}
-        if tombs - deleted <= read.keys():
+        tombstones = set()
+        if rules.comparison_lists_tombstones_again and not store.has_stale_listings:
+            tombstones = {key.session for key in (yield from store.listed("tomb", rows))}
+        if tombstones - deleted <= read.keys():
             return set().union(*read.values())
-        deleted = deleted | tombs
+        deleted = deleted | tombstones
         intents = {}
         for key in (yield from store.listed("intent", rows)):
             yield Request("GET", "intent", key.session)

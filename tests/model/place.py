@@ -67,17 +67,17 @@ class ModelLocation:
     def check(self) -> None:
         """Backups that were made or brought here have every chunk; what was Completed stays a backup."""
         objects = self.store.objects
-        sealed = {session for session in self.backups() if session in self.own}
+        committed = {session for session in self.backups() if session in self.own}
         spared = self.deleted | self.cut_off
         if self.original is not None:
             spared |= set(self.original.backups())  # What comes may be half there.
-        for session in (sealed | self.copied | self.completed) - spared:
+        for session in (committed | self.copied | self.completed) - spared:
             self._check_whole(session)
         for session in self.completed - spared:
-            seal = Key("seal", session)
-            if seal in self.lost:
+            commit_record = Key("seal", session)
+            if commit_record in self.lost:
                 continue
-            if not is_ok(objects.get(seal)) or Key("tomb", session) in objects:
+            if not is_ok(objects.get(commit_record)) or Key("tomb", session) in objects:
                 raise Violation(f"backup {session} was Completed, and is none any more")
         if self.original is not None and self.freed:
             self._check_freed(self.original)

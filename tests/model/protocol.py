@@ -8,45 +8,45 @@ class Protocol:
     """Every rule on is the protocol of docs/adr/bank-format.md and of cinderbank.bank."""
 
     # Writers and readers.
-    base_must_have_no_tomb: bool = True
+    base_must_have_no_tombstone: bool = True
     """W2."""
     base_must_not_be_called_over: bool = True
     """W2: by a roll. Its tomb may be lost, or not copied yet."""
-    tomb_is_looked_for_after_the_bases_seal: bool = True
+    tombstone_is_looked_for_after_the_bases_commit_record: bool = True
     """W2: so who puts a tomb, and finds no seal after it, knows that nobody has borrowed."""
     every_object_of_a_chunk_is_listed: bool = True
     """W3: its packs too, before it is borrowed or patched."""
     own_chunks_are_listed_before_the_manifest: bool = True
     """W4."""
-    intent_must_be_there_before_the_seal: bool = True
+    intent_must_be_there_before_the_commit_record: bool = True
     """W5."""
-    intent_must_be_the_same_before_the_seal: bool = True
+    intent_must_be_the_same_before_the_commit_record: bool = True
     """W5: the intent that is there has the id that the manifest names."""
-    tomb_is_looked_for_before_the_seal: bool = True
+    tombstone_is_looked_for_before_the_commit_record: bool = True
     """W5, when the manifest is there: a discard puts its tomb and then looks for a manifest, so one of the two
     sees the other, and a session that never lent anything never gets a seal."""
-    seal_is_read_back: bool = True
+    commit_record_is_read_back: bool = True
     """W6."""
-    tomb_is_looked_for_after_the_seal: bool = True
+    tombstone_is_looked_for_after_the_commit_record: bool = True
     """W6."""
     # Deleters.
-    deleted_backup_loses_its_seal: bool = True
+    deleted_backup_loses_its_commit_record: bool = True
     """D1: so it lends nothing when its tomb is lost."""
-    discard_looks_for_a_seal: bool = True
+    discard_looks_for_a_commit_record: bool = True
     """Another process may have sealed the session, and somebody may have borrowed from it."""
     discard_lists_chunks_first: bool = True
     """Before it looks at the tomb: this stays as long as one of them is there, and the session is not sealed."""
     discard_asks_who_was_deleted: bool = True
     """Its tomb and the rolls: a deleted backup has no seal either, and others may need its chunks."""
-    tombs_are_listed_first: bool = True
+    tombstones_are_listed_first: bool = True
     """D2: before the intents."""
     intents_are_read_before_manifests: bool = True
     """D2."""
-    tombs_are_listed_again: bool = True
+    tombstones_are_listed_again: bool = True
     """D2: after the manifests."""
-    members_of_older_rolls_stay: bool = True
+    members_of_older_deletion_records_stay: bool = True
     """D3: they may be lost, or not copied yet."""
-    tombs_are_listed_after_the_roll: bool = True
+    tombstones_are_listed_after_the_deletion_record: bool = True
     """D3: of two deletions at the same time one knows both."""
     # Collections.
     packs_are_live: bool = True
@@ -68,10 +68,10 @@ class Protocol:
     existing_backups_are_live: bool = True
     """Also one that a roll calls over: it was brought back, without its tomb. It joins `live`, and stays in `over`."""
     pins_keep_deleted_backups: bool = True
-    unsealed_manifests_are_live: bool = True
+    uncommitted_manifests_are_live: bool = True
     interrupted_deletion_waits: bool = True
     """A collection repeats a deletion only when its tomb is 30 days old: a copied one is young."""
-    old_collection_ends: bool = True
+    old_gc_ends: bool = True
     """It frees nothing that it lists weeks after it began: a tomb may be gone, and its session be a backup again."""
     void_waits: bool = True
     """What a voided session has stored stays for 30 days."""
@@ -81,8 +81,8 @@ class Protocol:
     void_is_create_only: bool = True
     manifest_forbids_void: bool = True
     """A dead writer that has a manifest is not voided."""
-    tombs_stay_while_rolls_name_them: bool = True
-    repair_asks_the_rolls: bool = True
+    tombstones_stay_while_deletion_records_name_them: bool = True
+    repair_asks_the_deletion_records: bool = True
     """Only what no collection would free is sealed."""
     # Where listings can be stale.
     deletion_frees_nothing: bool = True
@@ -99,30 +99,30 @@ class Protocol:
     """S3: until then, the backup's own chunks stay."""
     recent_deletions_are_pinned: bool = True
     """S3: so do the chunks that it has borrowed."""
-    unlisted_tomb_is_recent: bool = True
+    unlisted_tombstone_is_recent: bool = True
     """S3: also if a roll calls the backup over."""
     unreadable_recent_deletion_keeps: bool = True
     """S3."""
-    settled_tombs_are_read: bool = True
+    settled_tombstones_are_read: bool = True
     """S4."""
     plan_takes_a_day_at_most: bool = True
     """S5."""
-    repair_reads_the_tombs_of_bases: bool = True
+    repair_reads_the_tombstones_of_bases: bool = True
     """S6."""
     # Batches and families.
-    batch_puts_all_tombs_first: bool = True
+    batch_puts_all_tombstones_first: bool = True
     """D1 ends for every backup of a batch before D2 begins."""
     bases_are_linked: bool = True
     """F2 and F3: a base of another volume is linked before the intent, and lends nothing without its link."""
-    rolls_cover_the_family: bool = True
+    deletion_records_cover_the_family: bool = True
     """F4."""
-    links_are_read_after_the_tombs: bool = True
+    links_are_read_after_the_tombstones: bool = True
     """F4."""
     sweep_is_compared_with_the_site: bool = True
     """F5."""
     comparison_reads_pinned_bases: bool = True
     """F5: also deleted ones."""
-    comparison_lists_tombs_again: bool = True
+    comparison_lists_tombstones_again: bool = True
     """F5: it is repeated if a backup was deleted before its manifest was read."""
     discard_asks_the_whole_site: bool = True
     """The roll that names a deleted backup may be beyond a lost link."""
@@ -155,26 +155,26 @@ class Mutant:
 
 
 MUTANTS = (
-    Mutant(("seal_is_read_back",), 1),
+    Mutant(("commit_record_is_read_back",), 1),
     Mutant(("members_are_asked",), 155),
     Mutant(("missing_member_keeps",), 204),
     Mutant(("void_waits",), 24),
-    Mutant(("discard_looks_for_a_seal",), 199),
+    Mutant(("discard_looks_for_a_commit_record",), 199),
 )
 """Those that random schedules find. tests/crash/bank/test_model.py has a directed schedule for the others."""
 
 BELTS = frozenset(
     {
         "own_chunks_are_listed_before_the_manifest",  # detects a chunk that the store lost during a long backup
-        "tomb_is_looked_for_after_the_seal",  # a deleted backup is never reported as Completed
-        "tombs_are_listed_again",  # the proof needs it, although other rules cover it in every schedule
+        "tombstone_is_looked_for_after_the_commit_record",  # a deleted backup is never reported as Completed
+        "tombstones_are_listed_again",  # the proof needs it, although other rules cover it in every schedule
         "manifest_forbids_void",  # `repair` can make a backup of such a session
         "hints_are_live",  # the next backup would store full chunks
         # Without each of the following, the space of a volume is never freed.
-        "unsealed_manifests_are_live",
+        "uncommitted_manifests_are_live",
         "unlent_member_needs_nothing",
-        "tombs_are_listed_after_the_roll",
-        "tombs_stay_while_rolls_name_them",
+        "tombstones_are_listed_after_the_deletion_record",
+        "tombstones_stay_while_deletion_records_name_them",
     }
 )
 """The rules that are kept although no backup is lost without them."""

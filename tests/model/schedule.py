@@ -9,11 +9,11 @@ from tests.model.deletion import delete, delete_all, discard
 from tests.model.place import ModelLocation, Violation
 from tests.model.protocol import PROTOCOL, Protocol
 from tests.model.replicas import MAX_LAG_DAYS, REPLICAS, ReplicatedStore
-from tests.model.settling import SETTLING_DAYS, collection_at
+from tests.model.settling import SETTLING_DAYS, gc_at
 from tests.model.store import THIRD_VOLUME, Key, ModelStore, volume_of
 
 STEPS = 600
-MOST_ACTORS = 7
+MAX_ACTORS = 7
 PACES = (1.0, 1.0, 0.3, 0.05)
 """How often an actor is called; the slowest is frozen for about a run."""
 LONGEST_COPY_DAYS = 25
@@ -25,7 +25,7 @@ LOST_KINDS = ("intent", "tomb", "chunk")
 @dataclass
 class Process:
     actor: Actor
-    pace: float
+    speed: float
     kind: str
     session: int | None = None
     """Of a writer."""
@@ -78,11 +78,11 @@ class Schedule:
 
     def _surprise(self, dice: float) -> None:
         if dice < 0.6:
-            if len(self._processes) < MOST_ACTORS:
+            if len(self._processes) < MAX_ACTORS:
                 self._begin(self._chance.choice(self.places))
         elif dice < 0.75:
             if self._processes:
-                self._chance.choice(self._processes).pace = self._chance.choice((1.0, 0.3, 0.02))
+                self._chance.choice(self._processes).speed = self._chance.choice((1.0, 0.3, 0.02))
         elif dice < 0.9:
             late = self._chance.choice(self.places).store.late
             if late:
@@ -155,8 +155,8 @@ class Schedule:
         if session is not None:
             actor = self._actor(place, kind, session)
             is_writer = kind in ("writer", "again")
-            pace = self._chance.choice(PACES)
-            self._processes.append(Process(actor, pace, kind, session if is_writer else None))
+            speed = self._chance.choice(PACES)
+            self._processes.append(Process(actor, speed, kind, session if is_writer else None))
 
     def _session(self, place: ModelLocation, kind: str) -> int | None:
         """Which session it is about, if any; None when there is none to do this with."""
@@ -192,7 +192,7 @@ class Schedule:
             return repairer(place)
         if kind == "copy again":
             return copier(self.home, place, 1, overwrites=self._chance.random() < 0.5)
-        return collection_at(place, page_rows=rows).run()
+        return gc_at(place, page_rows=rows).run()
 
     def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         same = [s for s in place.backups() if volume_of(s) == volume_of(session) and s != session]
@@ -203,11 +203,11 @@ class Schedule:
             return
         total = 0.0
         for process in self._processes:
-            total += process.pace
+            total += process.speed
         dice, index = self._chance.random() * total, -1
         while dice >= 0 and index < len(self._processes) - 1:
             index += 1
-            dice -= self._processes[index].pace
+            dice -= self._processes[index].speed
         # kill -9: rarely, and anywhere.
         if self._chance.random() < 0.005 and self._processes[index].kind != "copy":
             del self._processes[index]
@@ -242,7 +242,7 @@ class Schedule:
             if not is_backup and (session in members or store.chunks_of(session) or store.manifest(session)):
                 self._finish(delete(place, session))
         for _ in range(self.final_collections):
-            self._finish(collection_at(place, breaks_percent=100).run())
+            self._finish(gc_at(place, breaks_percent=100).run())
             place.store.day += 31
         needed: set[Key] = set()
         for session in place.backups():

@@ -18,7 +18,7 @@ def volume_of(session: int) -> int:
 
 
 class Key(NamedTuple):
-    """`chunk`, `intent`, `tomb`, `seal`, `manifest/<volume>` of a session, `roll/<volume>`, or `link/<volume>` with
+    """`chunk`, `intent`, `tomb`, `commit_record`, `manifest/<volume>` of a session, `roll/<volume>`, or `link/<volume>` with
     the other volume as its session. Sessions are random numbers, so that a new one may lie before or behind the page
     that somebody is reading."""
 
@@ -67,7 +67,7 @@ class Manifest:
 
 
 @dataclass(frozen=True)
-class Roll:
+class DeletionRecord:
     """Who may name a chunk of the sessions that are over."""
 
     live: frozenset[int]
@@ -75,25 +75,25 @@ class Roll:
 
 
 @dataclass(frozen=True)
-class Seal:
+class Commit:
     """OK: it names the digest of its manifest."""
 
     manifest: Manifest
 
 
-class Tomb(Enum):
+class Tombstone(Enum):
     """How far a deletion is."""
 
     BEGUN = "begun"
     ROLLED = "its roll was written"
-    NEVER_LENT = "a session that never was a backup"
+    NEVER_REUSED = "a session that never was a backup"
 
 
 VOID = "VOID"
 
 
-def is_ok(seal: object) -> bool:
-    return isinstance(seal, Seal)
+def is_ok(commit_record: object) -> bool:
+    return isinstance(commit_record, Commit)
 
 
 LATE_PERCENT = 8
@@ -121,8 +121,8 @@ class ModelStore:
     def manifest(self, session: int) -> Manifest | None:
         """It lies twice, once with the attempt in its key: a seal finds its own."""
         manifest = self.objects.get(manifest_key(session))
-        seal = self.objects.get(Key("seal", session))
-        return seal.manifest if manifest is not None and isinstance(seal, Seal) else manifest
+        commit_record = self.objects.get(Key("seal", session))
+        return commit_record.manifest if manifest is not None and isinstance(commit_record, Commit) else manifest
 
     def put(self, key: Key, value: Any) -> None:
         if key not in self.objects:

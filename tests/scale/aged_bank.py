@@ -24,35 +24,35 @@ from tests.fakes.backups import CHUNK, READER, SITE, backup_transfer, bank_on
 from tests.fakes.far_store import Cost, FarStore
 
 BANKS = ((1, 1, 0), (1, 30, 0), (1, 365, 0), (1, 90, 30), (20, 14, 7))
-COLLECT_NIGHTS = 7
+COLLECT_DAYS = 7
 
 
 class AgedBank:
     """Each night rewrites one chunk of each volume, another one each time: so the last backup borrows from all nights,
     and no deleted one is forgotten. The last chunk changes every night. A collection runs once a week."""
 
-    def __init__(self, volumes: int, nights: int, kept: int = 0) -> None:
+    def __init__(self, volumes: int, days: int, kept: int = 0) -> None:
         self.store = FarStore()
         self.bank = bank_on(self.store, now=lambda: self.store.now)
-        self._geometry = Geometry((nights + 1) * CHUNK, CHUNK)
-        self._volumes, self._nights, self._kept = volumes, nights, kept
+        self._geometry = Geometry((days + 1) * CHUNK, CHUNK)
+        self._volumes, self._days, self._kept = volumes, days, kept
         chance = random.Random(1)
         with tempfile.NamedTemporaryFile(buffering=0) as disk:
             disk.write(chance.randbytes(self._geometry.size_bytes))
-            for night in range(nights):
-                for index in (night, nights):
+            for day in range(days):
+                for index in (day, days):
                     disk.seek(index * CHUNK)
                     disk.write(chance.randbytes(CHUNK))
                 for volume in range(volumes):
-                    self._back_up(volume, night, disk.name)
-                    if kept and night >= kept:
-                        assert self.bank.delete(SITE, backup_id(volume, night - kept))
+                    self._back_up(volume, day, disk.name)
+                    if kept and day >= kept:
+                        assert self.bank.delete(SITE, backup_id(volume, day - kept))
                 self.store.now += timedelta(days=1)
-                if kept and (nights - night) % COLLECT_NIGHTS == 0:
+                if kept and (days - day) % COLLECT_DAYS == 0:
                     self.collect()
 
-    def _back_up(self, volume: int, night: int, path: str) -> None:
-        key, size_bytes = (SITE, backup_id(volume, night), volume_id(volume)), self._geometry.size_bytes
+    def _back_up(self, volume: int, day: int, path: str) -> None:
+        key, size_bytes = (SITE, backup_id(volume, day), volume_id(volume)), self._geometry.size_bytes
         transfer = backup_transfer(b"")
         transfer = replace(
             transfer,
@@ -63,7 +63,7 @@ class AgedBank:
         )
         self.bank.open_session(*key)
         run_backup(transfer, self.bank, None, ProgressMeter(size_bytes, lambda _: None), self._geometry)
-        self.seal_cost = self.store.cost(lambda: self.bank.seal(*key))
+        self.commit_cost = self.store.cost(lambda: self.bank.commit(*key))
 
     def collect(self) -> GcReport:
         report = collect(self.store, SITE, rules=GcRules(max_delete_percent=100))
@@ -75,35 +75,35 @@ class AgedBank:
         cost = self.store.cost
         found = {"restore": cost(self._before_a_restore), "check": cost(self._check), "collection": cost(self.collect)}
         begin = cost(self._begin_a_backup)
-        found["backup"] = Cost(*(sum(each) for each in zip(begin, self.seal_cost, strict=True)))
-        oldest = max(self._nights - self._kept, 0) if self._kept else 0
+        found["backup"] = Cost(*(sum(each) for each in zip(begin, self.commit_cost, strict=True)))
+        oldest = max(self._days - self._kept, 0) if self._kept else 0
         found["deletion"] = cost(lambda: self.bank.delete(SITE, backup_id(0, oldest)))
         return found
 
     def _begin_a_backup(self) -> None:
-        key = SITE, backup_id(0, self._nights), volume_id(0)
+        key = SITE, backup_id(0, self._days), volume_id(0)
         self.bank.open_session(*key)
         intent = state.read_intent(self.store, *key[:2])
         assert intent is not None
         base = incremental.open_base(self.store, intent.bases[0], key[2], self._geometry)
         assert base is not None
-        assert sum(map(bool, base.lent())) == self._geometry.chunk_count
+        assert sum(map(bool, base.reusable())) == self._geometry.chunk_count
         state.delete_intent(self.store, *key[:2])
 
     def _before_a_restore(self) -> None:
-        newest = backup_id(0, self._nights - 1)
+        newest = backup_id(0, self._days - 1)
         assert self.bank.find(newest, SITE) is not None
         self.bank.pin(SITE, newest, READER)
-        assert self.bank.find_chunks(SITE, newest).is_whole
+        assert self.bank.find_chunks(SITE, newest).is_intact
         self.bank.unpin(READER)
 
     def _check(self) -> None:
         tally = Checker(self.bank, CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
-        assert (tally.ok, tally.flaws) == (self._volumes * min(self._nights, self._kept or self._nights), 0)
+        assert (tally.ok, tally.flaws) == (self._volumes * min(self._days, self._kept or self._days), 0)
 
 
-def backup_id(volume: int, night: int) -> BackupId:
-    return BackupId(f"01KAPZ5J3VQ6Z0C4{night:05}{volume:05}")
+def backup_id(volume: int, day: int) -> BackupId:
+    return BackupId(f"01KAPZ5J3VQ6Z0C4{day:05}{volume:05}")
 
 
 def volume_id(volume: int) -> VolumeId:
@@ -113,10 +113,10 @@ def volume_id(volume: int) -> VolumeId:
 def main() -> None:
     names = "backup", "restore", "deletion", "check", "collection"
     print("| volumes | nights | kept |", " | ".join(names), "|")
-    for volumes, nights, kept in [tuple(map(int, sys.argv[1:]))] if sys.argv[1:] else BANKS:
-        costs = AgedBank(volumes, nights, kept).costs()
+    for volumes, days, kept in [tuple(map(int, sys.argv[1:]))] if sys.argv[1:] else BANKS:
+        costs = AgedBank(volumes, days, kept).costs()
         cells = (f"{costs[name].requests:,} ({costs[name].round_trips:,})" for name in names)
-        print(f"| {volumes} | {nights} | {kept or 'all'} |", " | ".join(cells), "|", flush=True)
+        print(f"| {volumes} | {days} | {kept or 'all'} |", " | ".join(cells), "|", flush=True)
 
 
 if __name__ == "__main__":

@@ -28,11 +28,11 @@ from cinderbank.kube.objects import BACKUP_BANK, Key
 from cinderbank.process import SystemClock
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 from tests.fakes.context import FakeContext
-from tests.fakes.many_backups import numbered, seal_one
+from tests.fakes.many_backups import commit_one, numbered
 from tests.fixtures.namespace import Namespace
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 PAGE = 1000
 """Rows of one LIST of S3."""
@@ -66,7 +66,7 @@ def counted(api: KubeApi, counts: Counter[str]) -> KubeApi:
 
 def fill(store: S3Store, backups: int, sites: int) -> None:
     def one(number: int) -> None:
-        seal_one(store, numbered(number, f"site-{number % sites}"), tags={"app": "db"})
+        commit_one(store, numbered(number, f"site-{number % sites}"), tags={"app": "db"})
 
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(one, range(backups)))
@@ -89,7 +89,7 @@ class Run:
             write_if_worth_it=self.write,
             say=lambda *said, **more: print("Event:", *said[1:]),
         )
-        self.catalogue = CatalogSync(context)
+        self.catalog = CatalogSync(context)
 
     def write(self, raw: dict[str, Any], status: dict[str, Any]) -> None:
         self.status = BackupBankStatus.read(status, "status")
@@ -97,7 +97,7 @@ class Run:
     def sync(self) -> int:
         """Slices until it is whole; how many."""
         for slices in range(1, 10_000):
-            self.catalogue.sync(self.key, self.raw, self.spec, self.status)
+            self.catalog.sync(self.key, self.raw, self.spec, self.status)
             told = self.status.catalog
             assert told is not None and told.reason is None, told
             if not told.pending:
@@ -111,7 +111,7 @@ def main() -> None:
     parser.add_argument("--sites", type=int, default=3)
     parser.add_argument("--entries", type=int, nargs="+", default=[1000, 10_000])
     options = parser.parse_args()
-    site = RealServices(Rig.open()).site("a")
+    site = RealSites(RealEnvironment.open()).site("a")
     site.install()
     home = site.namespace(f"scale-{os.urandom(3).hex()}")
     home.create()

@@ -94,7 +94,7 @@ def test_four_months_keep_every_promise(day, number):
     assert not SITUATIONS - run_to_the_end(f"{prefix}{number}", 120).keys()
 
 
-NIGHT = "a_quiet_night"
+QUIET_DAY = "a_quiet_day"
 EXPIRE = "let_deleted_volumes_expire"
 DIES = "the_site_dies_during_a_run"
 WEEKS = "a_volume_fails_for_weeks"
@@ -107,7 +107,7 @@ MUTANTS = {
         "describe_source",
         "SourceDetails()",
         "green|identity|recovery",
-        "restore_the_claims",
+        "restore_the_pvcs",
     ),
     "a name is not followed across restores": (
         "bank/catalog/name_resolution.py",
@@ -115,7 +115,7 @@ MUTANTS = {
         "False",
         "green",
         "restore_the_server",
-        NIGHT,
+        QUIET_DAY,
     ),
     "two sites count as one": ("bank/catalog/name_resolution.py", "are_apart", "False", "failback", FAILBACK),
     "newer backups are not named": (
@@ -123,7 +123,7 @@ MUTANTS = {
         "skip_warnings",
         "[]",
         "older in silence",
-        NIGHT,
+        QUIET_DAY,
         "damage_the_newest_backup",
     ),
     "a missing key does not stop a restore": (
@@ -132,7 +132,7 @@ MUTANTS = {
         "False",
         "older in silence",
         "change_the_key",
-        NIGHT,
+        QUIET_DAY,
     ),
     "retention judges each volume alone": ("policy/retention.py", "backups_in_kept_groups", "{}", "retention", WEEKS),
     "an old volume is not kept": ("restore/pvc/reservation.py", "retain_old_volume", "None", "kept|swap", "roll_back"),
@@ -150,7 +150,7 @@ MUTANTS = {
         "owner",
         "the_cluster_is_copied",
     ),
-    "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota", "change_the_quota", NIGHT),
+    "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota", "change_the_quota", QUIET_DAY),
     # The policy's status then lists no deleted volume, or gives a reason to keep the backups.
     "a deleted volume is not noticed": (
         "policy/deleted_volumes.py",
@@ -159,7 +159,7 @@ MUTANTS = {
         "expiry",
         EXPIRE,
         "restore_the_server",
-        *[NIGHT] * 4,
+        *[QUIET_DAY] * 4,
     ),
     "a concurrent writer is invented": (
         "controllers/bank/reconciler.py",
@@ -201,9 +201,9 @@ CACHED_ACCESS_MODE = (
     ),
 )
 STALE_MUTANTS = {
-    "a new Job trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_job"),
-    "a commit trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_commit"),
-    "a deletion trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_deletion"),
+    "a new Job trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_becomes_read_only_before_a_job"),
+    "a commit trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_becomes_read_only_before_a_commit"),
+    "a deletion trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_becomes_read_only_before_a_deletion"),
     "retention trusts the watch": (
         "controllers/policy/objects.py",
         "verified_children",

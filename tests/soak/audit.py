@@ -22,9 +22,9 @@ class Reader(Bank):
         self.needed_keys: set[str] = set()
         super().__init__(directory, [])
 
-    def get(self, key: str, most: int) -> bytes:
+    def get(self, key: str, maximum: int) -> bytes:
         self.needed_keys.add(key)
-        return super().get(key, most)
+        return super().get(key, maximum)
 
     def chunk(self, found: dict[str, Any], entry: Any, at: int, length: int, hash_key: bytes | None) -> bytes:
         *_, block_hashes, _ = entry
@@ -48,12 +48,12 @@ def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> 
         first = directory / key.replace("second/", "", 1)
         assert not first.exists() or first.read_bytes() == (directory / key).read_bytes(), f"{key}: the copies differ"
     there = ledger.entries(State.THERE)
-    tombs = {key.rpartition("/")[2] for key in keys if "/tombs/" in key}
-    sealed = {(key.split("/")[1], key.rpartition("/")[2].partition(".")[0]) for key in keys if "/seals/" in key}
-    assert {(f"site-{entry.site}", entry.backup_id) for entry in there} == sealed
+    tombstones = {key.rpartition("/")[2] for key in keys if "/tombs/" in key}
+    committed = {(key.split("/")[1], key.rpartition("/")[2].partition(".")[0]) for key in keys if "/seals/" in key}
+    assert {(f"site-{entry.site}", entry.backup_id) for entry in there} == committed
     gone = {entry.backup_id for entry in ledger.entries(State.GONE)}
-    assert gone <= tombs, "each that was deleted has its tomb"
-    assert not tombs & {entry.backup_id for entry in there}
+    assert gone <= tombstones, "each that was deleted has its tomb"
+    assert not tombstones & {entry.backup_id for entry in there}
 
     reader = Reader(directory)
     for entry in there:

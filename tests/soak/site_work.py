@@ -68,9 +68,9 @@ class SiteWork:
     def _change(self, volume_id: str) -> None:
         """A MiB anywhere, and a page of the first MiB, which gives a patch. Only where volumes are files: an RBD volume
         stays as it is."""
-        if self.site.stage.rig.backend(self.letter) != "nfs":
+        if self.site.stage.test_env.backend(self.letter) != "nfs":
             return
-        with open(nfs_file(self.site.stage.rig.site(self.letter), volume_id), "r+b") as disk:
+        with open(nfs_file(self.site.stage.test_env.site(self.letter), volume_id), "r+b") as disk:
             disk.seek(self._chance.randrange(GIB // MIB) * MIB)
             disk.write(self._chance.randbytes(MIB))
             disk.seek(self._chance.randrange(0, MIB, PAGE_BYTES))

@@ -13,14 +13,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from tests.environment import s3 as rig_s3
+from tests.environment import s3 as env_s3
 from tests.environment.sigv4 import Keys
 from tests.fixtures.bank_shell import BankShell
 from tests.fixtures.bucket import Bucket
 from tests.fixtures.cloud import MIB, Content, until
 from tests.fixtures.gate import Gate
 from tests.fixtures.namespace import Namespace
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.site import RealSite, RealSites
 from tests.soak.audit import audit_bank, audit_trace
 from tests.soak.ledger import Ledger
 from tests.soak.site_work import LIMIT_SECONDS, SiteWork
@@ -47,7 +47,7 @@ def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
 
 
 def soak(
-    stage: RealServices,
+    stage: RealSites,
     sites: Mapping[str, tuple[RealSite, Namespace]],
     prefix: str,
     folder: Path,
@@ -102,12 +102,12 @@ def soak(
     return ledger
 
 
-def _keys(stage: RealServices, prefix: str, letter: str) -> Keys:
-    store = rig_s3.store(stage.rig, rig_s3.chosen())
-    if letter == "a" or store.server != rig_s3.MINIO:
+def _keys(stage: RealSites, prefix: str, letter: str) -> Keys:
+    store = env_s3.store(stage.test_env, env_s3.chosen())
+    if letter == "a" or store.server != env_s3.MINIO:
         return store.keys
     policy = site_policy(stage.environment["S3_BUCKET"], prefix, f"site-{letter}")
-    return rig_s3.restricted_keys(store, policy)
+    return env_s3.restricted_keys(store, policy)
 
 
 def _volumes(site: RealSite) -> list[str]:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.environment import kubernetes
 from tests.environment.paths import CLONE
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 from tests.fixtures.namespace import Namespace
 from tests.fixtures.site import install
 
@@ -14,17 +14,17 @@ ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 
 @contextmanager
-def api_server(folder: Path, tree: Path = CLONE) -> Iterator[Rig]:
+def api_server(folder: Path, tree: Path = CLONE) -> Iterator[RealEnvironment]:
     """Cluster a of a rig of its own, with the kinds and roles of this source tree."""
-    rig = Rig.make(folder)
-    kubernetes.before_start(rig)
+    test_env = RealEnvironment.make(folder)
+    kubernetes.before_start(test_env)
     try:
         for name in (ETCD, API_SERVER):
-            rig.supervisor.start(name)
-            rig.wait_ready(name)
-        cluster = kubernetes.cluster(rig, "a")
+            test_env.supervisor.start(name)
+            test_env.wait_ready(name)
+        cluster = kubernetes.cluster(test_env, "a")
         install(Namespace(cluster.kubectl, cluster.kubeconfig, "cinderbank-system"), tree)
-        yield rig
+        yield test_env
     finally:
         for name in (API_SERVER, ETCD):
-            rig.supervisor.kill(name)
+            test_env.supervisor.kill(name)

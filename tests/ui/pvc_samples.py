@@ -72,7 +72,7 @@ def protected_namespace(namespace, pvc_count, backup_count=1):
     own = [team_bank(*map(verdict, names)), team_policy(dict.fromkeys(names, 2))]
     others = []
     for name in names:
-        backups = [made(name, 2 + 24 * day, claim=name) for day in range(backup_count)]
+        backups = [made(name, 2 + 24 * day, pvc=name) for day in range(backup_count)]
         own += [*backups, *(point(name, 2 + 24 * day) for day in range(backup_count)), drill(backups[0])]
         others += bound(name, namespace=namespace)
     return [*moved(namespace, *own), *others]

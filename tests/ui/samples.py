@@ -60,15 +60,15 @@ def backup(
     return found
 
 
-def made(volume: str, hours: float, stored_mib: int = 0, *, consistent: bool | None = None, claim: str = "") -> Object:
+def made(volume: str, hours: float, stored_mib: int = 0, *, consistent: bool | None = None, pvc: str = "") -> Object:
     """A completed backup with all that the operator leaves in its status."""
     outcome = {"phase": "Completed", "reason": "Committed", "message": "", "time": ago(hours - 0.05), "final": True}
     found = backup(volume, hours, outcome=outcome, progress=_progress(100) | {"bytesStored": stored_mib << 20})
     if consistent is not None:
         reason = "HooksHeld" if consistent else "HookFailed"
         found["status"]["conditions"].append(condition("Consistent", reason, "a message", holds=consistent))
-    if claim:
-        found["status"]["persistentVolumeClaim"] = {"name": claim, "persistentVolume": "pvc-1"}
+    if pvc:
+        found["status"]["persistentVolumeClaim"] = {"name": pvc, "persistentVolume": "pvc-1"}
     return found
 
 
@@ -173,7 +173,7 @@ def shop() -> list[Object]:
     ages = {"search-index": 48.1, "orders-db": 24.1, "uploads": 24.1, "web-root": 0.1}
     quota = "Cinder refused the snapshot: maximum number of snapshots allowed (10) exceeded"
     orders = [
-        made("orders-db", 24.1 + 24 * day, 900 + day**3 * 37 % 1500, consistent=True, claim="data-orders-0")
+        made("orders-db", 24.1 + 24 * day, 900 + day**3 * 37 % 1500, consistent=True, pvc="data-orders-0")
         for day in range(24)
     ]
     others = [(volume, hours) for volume, hours in ages.items() if volume != "orders-db"]

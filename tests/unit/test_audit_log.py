@@ -2,7 +2,7 @@
 
 import json
 
-from tests.rights import ACCOUNT, Right, asked
+from tests.permissions import ACCOUNT, Right, asked
 
 
 def test_only_requests_with_an_authorization_decision_count(tmp_path):

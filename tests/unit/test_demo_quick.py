@@ -16,7 +16,7 @@ from tests.demo.screen import Screen
 from tests.demo.sizes import DemoFailed
 
 ROOT = Path(__file__).parents[2]
-NO_RIG = {"RIG_BACKEND_A": "none"}
+NO_TEST_ENV = {"RIG_BACKEND_A": "none"}
 """Makes the preflight refuse on every machine."""
 
 
@@ -108,7 +108,9 @@ SimulatedCloud.answer_to = stalling
 
 def test_make_demo_says_in_one_line_why_it_runs_the_quick_one():
     command = ["make", "--dry-run", "--old-file=.venv/ready", "demo", f"PYTHON={sys.executable}"]
-    done = subprocess.run(command, cwd=ROOT, env={"PATH": os.environ["PATH"], **NO_RIG}, capture_output=True, text=True)
+    done = subprocess.run(
+        command, cwd=ROOT, env={"PATH": os.environ["PATH"], **NO_TEST_ENV}, capture_output=True, text=True
+    )
     assert (done.returncode, done.stderr) == (0, "")
     _recipe, why, *_, last = done.stdout.splitlines()
     assert re.fullmatch(r"Real OpenStack cannot run here \(.+\), so this runs `make demo-quick`.*", why)

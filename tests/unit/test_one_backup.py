@@ -70,7 +70,7 @@ def cluster(store: S3Server) -> Iterator[NotifyingKube]:
         yield cluster
 
 
-def test_an_event_leads_to_a_sealed_backup(
+def test_an_event_leads_to_a_committed_backup(
     cluster: NotifyingKube, store: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, map(os.path.abspath, sys.path))))

@@ -37,7 +37,7 @@ def assert_states(bullet: str, *phrases: str) -> None:
     assert not re.search(r"\d", bullet)
 
 
-def test_the_first_screen_has_only_the_claims_that_are_tested_here() -> None:
+def test_the_first_screen_has_only_the_pvcs_that_are_tested_here() -> None:
     assert len(BULLETS) == 4
 
 

@@ -44,7 +44,7 @@ def test_make_takes_the_suites_from_a_variable():
     assert "tests.suites unit e2e" in printed
 
 
-def test_the_quick_tier_needs_no_rig():
+def test_the_quick_tier_needs_no_test_env():
     assert [name for name in TIERS["quick"] if SUITES[name].after] == []
 
 

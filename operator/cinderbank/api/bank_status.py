@@ -191,10 +191,10 @@ class DivergenceStatus(ApiModel):
     """Up to 20 of these PVCs, sorted by name."""
 
 
-def summarize_divergence(found: DivergenceStatus, most: int) -> str:
+def summarize_divergence(found: DivergenceStatus, maximum: int) -> str:
     """Return a message with the state of each side for the first `most` PVCs."""
     parts = [f"the volumes of {format_count(found.count, 'PVC')} were backed up in two places"]
-    parts += (f"PVC {each.name}: {each.message}" for each in found.pvcs[:most])
+    parts += (f"PVC {each.name}: {each.message}" for each in found.pvcs[:maximum])
     return ". ".join(parts)
 
 

@@ -103,7 +103,7 @@ class RecoveryPointStatus(ApiModel):
     """Description of the backup."""
     volume_name: Name | None = None
     """Name of the volume when it was backed up."""
-    claim: Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None = None
+    pvc: Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None = Field(alias="claim", default=None)
     """NAMESPACE/NAME of the PVC that was bound to the volume, if any."""
     lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
     """For internal use. Volume metadata that records the origin of the volume: the restore that created it, the
@@ -162,7 +162,7 @@ def point_status(
         backup_name=sanitize_text(backup.backup_name, MAX_NAME_LENGTH),
         description=sanitize_text(backup.description, MAX_DESCRIPTION_LENGTH),
         volume_name=sanitize_text(backup.volume_name, MAX_NAME_LENGTH),
-        claim=sanitize_text("/".join(pvc), MAX_PVC_LENGTH) if pvc else None,
+        pvc=sanitize_text("/".join(pvc), MAX_PVC_LENGTH) if pvc else None,
         lineage={
             name: sanitize_text(value, MAX_NAME_LENGTH if name == CSI_PVC_NAME else MAX_LINEAGE_LENGTH)
             for name, value in lineage.items()

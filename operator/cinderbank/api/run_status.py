@@ -1,6 +1,6 @@
 """The status fields that VolumeBackup and VolumeRestore have in common.
 
-The operator reads back only the persisted state, whose fields are named as in `runs.state.Memory`; the others come from
+The operator reads back only the persisted state, whose fields are named as in `runs.state.RunState`; the others come from
 `RunReport`. Anyone who may patch a status may have written it. An invalid persisted value raises InvalidSpec, as a
 guess could leave orphans in the cloud.
 """
@@ -35,7 +35,7 @@ from cinderbank.model import (
 from cinderbank.runs.pvc.creator import CreatorKind
 from cinderbank.runs.pvc.interface import AccessMode, ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.metadata import MAX_KEY_CHARACTERS, MAX_OMITTED_KEYS
-from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, RunReport
+from cinderbank.runs.state import TERMINAL_PHASES, Phase, RunReport, RunState
 from cinderbank.runs.transport.traits import traits_of
 from cinderbank.size_format import format_binary_size
 
@@ -303,7 +303,7 @@ class RunStatus(ApiModel):
         ),
     )
 
-    memory: ClassVar[type[Memory]]
+    state_class: ClassVar[type[RunState]]
     """The class of the persisted state that this kind of status holds."""
 
     observed_generation: Count | None = None
@@ -334,7 +334,7 @@ class RunStatus(ApiModel):
     """For internal use. The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None
     """Properties of the backed-up volume at the time of the backup."""
-    claim: PvcStatus | None = Field(alias="persistentVolumeClaim", default=None)
+    pvc: PvcStatus | None = Field(alias="persistentVolumeClaim", default=None)
     """The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this is the PVC of the source volume. In a
     restore, it is the PVC that gets the new volume."""
     snapshot_taken_at: Time | None = Field(alias="snapshotTime", default=None)
@@ -381,26 +381,28 @@ class RunStatus(ApiModel):
     """For internal use. Actions that the operator has started."""
 
     @classmethod
-    def remembered(cls, raw: object) -> Memory:
+    def remembered(cls, raw: object) -> RunState:
         """Parse the run's persisted state from the JSON status, which may be None. Raise InvalidSpec if invalid."""
         if isinstance(raw, Mapping):
             raw = {k: v for k, v in raw.items() if k not in _NOT_READ_BACK and v is not None}
         found = cls.read(raw, "status").model_dump()
-        memory: Memory = type_adapter(cls.memory).validate_python({k: v for k, v in found.items() if v is not None})
-        return memory
+        state: RunState = type_adapter(cls.state_class).validate_python(
+            {k: v for k, v in found.items() if v is not None}
+        )
+        return state
 
     @classmethod
-    def of(cls, memory: Memory, report: RunReport, previous: object, generation: int, now: datetime) -> Self:
+    def of(cls, state: RunState, report: RunReport, previous: object, generation: int, now: datetime) -> Self:
         """Build the status to write from the persisted state and the report. Condition times and the last progress
         carry over from the `previous` status. Raise BrokenInvariant if the API server would refuse the result."""
         before = previous if isinstance(previous, Mapping) else {}
         values = {
-            **cls.values_of(memory),
-            "transport_reason": memory.transport_reason or None,
+            **cls.values_of(state),
+            "transport_reason": state.transport_reason or None,
             "observed_generation": generation,
             "phase": report.phase,
             "conditions": merge_conditions(report.conditions, before.get("conditions"), generation, now),
-            "progress": _updated_progress(memory, report, before.get("progress")),
+            "progress": _updated_progress(state, report, before.get("progress")),
             "temporaries": report.temporaries[:MAX_TEMPORARIES],
         }
         try:
@@ -485,7 +487,7 @@ def format_short_duration(seconds: int) -> str:
     return f"{hours // 24}d{hours % 24}h"
 
 
-def _updated_progress(memory: Memory, report: RunReport, previous: object) -> ProgressStatus | None:
+def _updated_progress(state: RunState, report: RunReport, previous: object) -> ProgressStatus | None:
     try:
         last = ProgressStatus.model_validate(previous)
     except ValidationError:
@@ -493,6 +495,6 @@ def _updated_progress(memory: Memory, report: RunReport, previous: object) -> Pr
     if report.progress is None:
         return last and final_progress(last, completed=report.phase is Phase.COMPLETED)
     progress = transfer_progress_status(report.progress)
-    if last and progress.bytes_read is None and traits_of(memory.transport).skips_unchanged:
+    if last and progress.bytes_read is None and traits_of(state.transport).skips_unchanged:
         return progress.model_copy(update={"bytes_read": last.bytes_read})  # missing from the commit record
     return progress

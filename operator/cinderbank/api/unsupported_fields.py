@@ -16,7 +16,7 @@ from cinderbank.model import ApiModel, BackupULID, Count, ObjectName, ObjectRef,
 COPIES_NOT_SUPPORTED = "CopiesNotSupported"
 VERIFY_NOT_SUPPORTED = "VerifyNotSupported"
 
-MOST_COPIES = 8
+MAX_COPIES = 8
 
 
 class CopyTarget(ApiModel):
@@ -76,7 +76,7 @@ class CopyStatus(ApiModel):
 CopyStatuses = Annotated[
     tuple[CopyStatus, ...],
     Field(
-        max_length=MOST_COPIES,
+        max_length=MAX_COPIES,
         json_schema_extra={"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["bank"]},
     ),
 ]

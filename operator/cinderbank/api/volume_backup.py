@@ -9,13 +9,13 @@ from pydantic import Field, ValidationError
 
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.run_status import INITIAL_STATUS, RunStatus
-from cinderbank.api.unsupported_fields import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
+from cinderbank.api.unsupported_fields import COPIES_RULES, MAX_COPIES, CopyStatuses, CopyTarget
 from cinderbank.backup import sets
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.backup.steps import (
     AdoptionRequest,
-    BackupMemory,
     BackupRequest,
+    BackupState,
     DeletionPolicy,
     EncryptedVolumes,
     Incremental,
@@ -137,7 +137,7 @@ class _CopyFields(ApiModel):
 class VolumeBackupStatus(RunStatus):
     """The state of the backup. Only the operator writes it."""
 
-    memory = BackupMemory
+    state_class = BackupState
 
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
     """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
@@ -437,7 +437,7 @@ class VolumeBackupSpec(ApiModel):
     hooks: Hooks | None = None
     """Commands that run in Pods of this namespace, in the listed order before the snapshots and in reverse order after
     them. They run once per set. The namespace and the Pods must allow hooks; see docs/hooks.md."""
-    copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MOST_COPIES)] | None = None
+    copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MAX_COPIES)] | None = None
     """Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted, and the condition Copied is False.
     A policy with this field makes backups, but deletes nothing and is not Ready."""
 
@@ -469,7 +469,7 @@ class VolumeBackupSpec(ApiModel):
             encrypted_volumes=self.encrypted_volumes,
             tags=self.tags,
             server=None if self.server is None else self.server.to_text(),
-            claim_name=None if pvc is None else pvc.name,
+            pvc_name=None if pvc is None else pvc.name,
             snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
             set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
             if set_name or hooks

@@ -44,7 +44,7 @@ from cinderbank.policy.age import AGE_ADVICE, AGE_PATTERN, parse_age
 from cinderbank.policy.drills import DrillHistory
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.retention import RetentionReason
-from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, parse_schedule
+from cinderbank.policy.schedule import Concurrency, RunRules, ScheduleState, jitter_of, parse_schedule
 from cinderbank.policy.volume_selection import is_reserved_label, trigger_digest
 
 MAX_LISTED = 20
@@ -152,7 +152,7 @@ class RootDisksLeftOut(ApiModel):
 class VolumeBackupPolicyStatus(ApiModel):
     """The state of the policy. Only the operator writes it."""
 
-    # Fields with an alias have the names of RunMemory, so that `remembering` and `to` need no translation.
+    # Fields with an alias have the names of ScheduleState, so that `remembering` and `to` need no translation.
 
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
@@ -244,10 +244,10 @@ class VolumeBackupPolicyStatus(ApiModel):
             unreadable = {each["loc"][0] for each in error.errors()}
             return cls.read({key: value for key, value in values.items() if key not in unreadable}, "status")
 
-    def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
+    def remembering(self, schedule_state: ScheduleState) -> VolumeBackupPolicyStatus:
         """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
-        run = None if memory.run is None else ActiveRunStatus.model_validate(memory.run)
-        values = self.values_of(memory)
+        run = None if schedule_state.run is None else ActiveRunStatus.model_validate(schedule_state.run)
+        values = self.values_of(schedule_state)
         return self.model_copy(update={**values, "run": run})
 
 

@@ -51,7 +51,7 @@ from cinderbank.restore.pvc_state import (
     UndoSource,
 )
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
-from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreMemory, RestoreRequest
+from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreRequest, RestoreState
 from cinderbank.runs import state
 from cinderbank.runs.pvc.interface import (
     MAX_FIELDS_CHARACTERS,
@@ -389,9 +389,9 @@ class RollbackStatus(ApiModel):
     """The previous PersistentVolume of the PVC. It is kept with the reclaim policy Retain."""
     old_volume_id: Annotated[str, Field(max_length=64)] = ""
     """Cinder ID of the previous volume."""
-    claim_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
+    pvc_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
     """For internal use. UID of the old PVC."""
-    claim_fields: Annotated[str, Field(max_length=MAX_FIELDS_CHARACTERS)] = ""
+    pvc_fields: Annotated[str, Field(max_length=MAX_FIELDS_CHARACTERS)] = Field(alias="claimFields", default="")
     """For internal use. Owners, size and data source of the old PVC, as JSON. The new PVC gets them."""
     stateful_set: Annotated[str, Field(max_length=253)] = ""
     """For internal use. The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet has been
@@ -457,7 +457,7 @@ class StandbyUseStatus(ApiModel):
 class VolumeRestoreStatus(RunStatus):
     """The state of the restore. Only the operator writes it."""
 
-    memory = RestoreMemory
+    state_class = RestoreState
 
     created_volume_id: CloudID | None = Field(alias="volumeID", default=None)
     """ID of the new volume in Cinder. Use the volume only once the phase is Completed."""
@@ -476,7 +476,7 @@ class VolumeRestoreStatus(RunStatus):
     """What the restore would do. Set only with spec.dryRun."""
     different: RangesStatus | None = None
     """Where the scratch volume of a drill differs from the backup, in whole chunks."""
-    swap: RollbackStatus | None = None
+    rollback: RollbackStatus | None = Field(alias="swap", default=None)
     """Progress of binding the PVC to the new volume. Set only with the modes Reserve and Replace."""
     target_gib: Count | None = Field(alias="sizeGiB", default=None)
     """For internal use. Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of
@@ -755,7 +755,7 @@ class VolumeRestoreSpec(ApiModel):
             delta=bool(self.delta_from) if self.delta is None else self.delta,
             delta_from=self.delta_from,
             extend_to_gib=self.extend_to_gib,
-            claim=None if pvc is None else pvc.to_request(self.mappings),
+            pvc=None if pvc is None else pvc.to_request(self.mappings),
             undoes=None if self.source.undo_ref is None else UndoSource(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
             cancel=self.cancel,

@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cinderbank import lineage
-from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
+from cinderbank.backup.steps import BackupObserved, BackupState, DeletionPolicy
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupLoss, BankFacts, Condition
 from cinderbank.lineage import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
@@ -38,7 +38,7 @@ def with_backup_to_adopt(seen: BackupObserved, context: ReconcileContext) -> Bac
 def adopt_existing(o: BackupObserved) -> Step | None:
     """Return the next step of an object that adopts a backup, else None. Raise if the adoption is impossible."""
     earlier = o.request.earlier
-    if earlier is None or o.memory.backup_id or o.is_ending:
+    if earlier is None or o.state.backup_id or o.is_ending:
         return None
     if earlier.refusal is not None:
         raise earlier.refusal
@@ -67,20 +67,20 @@ class Adopt(Step):
     about: BackupDescription
     ignores_delete: bool
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         backup, facts = self.about, o.bank or BankFacts()
         message = f"no snapshot was taken: this object represents backup {backup.backup_id} of {format_time(backup.snapshot_at)}"
         if self.ignores_delete:
             message += ". Deleting the object keeps it, unless deletionPolicy is set to Retain and then to Delete again"
         ended_at = min(backup.snapshot_at, o.now)
-        memory = replace(
-            memory,
+        state = replace(
+            state,
             backup_id=backup.backup_id,
             site=backup.site,
             started_at=ended_at,
             completed_at=ended_at,
             source=replace(source_volume_facts(backup), encryption=None),
-            claim=_recorded_pvc(backup, o.identity.namespace),
+            pvc=_recorded_pvc(backup, o.identity.namespace),
             snapshot_taken_at=backup.snapshot_at,
             size_bytes=backup.size_bytes,
             content_hash=backup.content_hash,
@@ -95,7 +95,7 @@ class Adopt(Step):
             loss=BackupLoss.from_damage(backup.backup_id) if o.is_earlier_damaged else None,
             ignores_delete=self.ignores_delete or None,
         )
-        return with_outcome(memory, RunOutcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
+        return with_outcome(state, RunOutcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
 
 
 def _recorded_pvc(backup: BackupDescription, namespace: str) -> PvcVolume | None:
@@ -106,8 +106,8 @@ def _recorded_pvc(backup: BackupDescription, namespace: str) -> PvcVolume | None
     return replace(pvc, persistent_volume=next(filter(is_object_name, names), "unknown"))
 
 
-def recorded_conditions(memory: BackupMemory) -> tuple[Condition, ...]:
-    tags = memory.source_tags or {}
+def recorded_conditions(state: BackupState) -> tuple[Condition, ...]:
+    tags = state.source_tags or {}
     return tuple(
         Condition(type_, str(tags[tag] == "true"), ADOPTED, f"as recorded in the bank, in the tag {tag}")
         for type_, tag in (("Together", TOGETHER_TAG), ("Consistent", CONSISTENT_TAG))

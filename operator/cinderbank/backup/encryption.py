@@ -13,7 +13,7 @@ from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, required
+from cinderbank.runs.state import RunState, required
 from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
 from cinderbank.runs.transport.device import no_device_cause
 from cinderbank.runs.transport.traits import traits_of
@@ -79,7 +79,7 @@ def require_device(o: BackupObserved, source: VolumeFacts) -> None:
 
 def check_clone_encryption(o: BackupObserved, volume: VolumeFacts) -> None:
     """Raise if only the temporary volume is encrypted, because its image would leave a copy of the key in Barbican."""
-    if not volume.encrypted or required(o.memory.source).encryption is not None:
+    if not volume.encrypted or required(o.state.source).encryption is not None:
         return
     raise Unsupported(
         f"the temporary volume {volume.id} is encrypted, but the source volume was not when this backup"
@@ -102,18 +102,18 @@ def delete_key_first(o: BackupObserved, step: Step) -> Step:
     if not isinstance(step, DeleteImage):
         return step
     image = next((each for each in o.images if each.id == step.resource_id), None)
-    intent = intents.find(o.memory, intents.IMAGE)
+    intent = intents.find(o.state, intents.IMAGE)
     if image is None or intent is None or intent.resource_id != image.id:
         return step
-    key_id = _key_to_delete(image, o.memory)
-    return step if key_id is None or _is_key_deleted(key_id, o.memory) else DeleteSecret(key_id)
+    key_id = _key_to_delete(image, o.state)
+    return step if key_id is None or _is_key_deleted(key_id, o.state) else DeleteSecret(key_id)
 
 
-def own_image_ids(images: Sequence[ImageFacts], memory: Memory) -> list[ImageId]:
+def own_image_ids(images: Sequence[ImageFacts], state: RunState) -> list[ImageId]:
     """Return the IDs of the images that our upload may have created, even if its response was lost. For an encrypted
     volume, exclude images older than the request, because a key is deleted with the image (`delete_key_first`)."""
-    intent = intents.find(memory, intents.IMAGE)
-    if intent is None or memory.source is None or memory.source.encryption is None:
+    intent = intents.find(state, intents.IMAGE)
+    if intent is None or state.source is None or state.source.encryption is None:
         return [image.id for image in images]
     since = intent.at - timedelta(seconds=GLANCE_CLOCK_SKEW_SECONDS)
     return [
@@ -123,13 +123,13 @@ def own_image_ids(images: Sequence[ImageFacts], memory: Memory) -> list[ImageId]
     ]
 
 
-def _key_to_delete(image: ImageFacts, memory: Memory) -> str | None:
-    encryption = None if memory.source is None else memory.source.encryption
+def _key_to_delete(image: ImageFacts, state: RunState) -> str | None:
+    encryption = None if state.source is None else state.source.encryption
     if encryption is None or not image.owns_key or image.encryption_key_id == encryption.key_id:
         return None
     return image.encryption_key_id
 
 
-def _is_key_deleted(key_id: str, memory: Memory) -> bool:
-    last = intents.find(memory, DeleteSecret.intent)
+def _is_key_deleted(key_id: str, state: RunState) -> bool:
+    last = intents.find(state, DeleteSecret.intent)
     return last is not None and last.seen and last.resource_id == key_id

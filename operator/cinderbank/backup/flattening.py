@@ -26,14 +26,14 @@ from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
 def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the source's parent before the first temporary volume, when it is also recorded, and before the commit."""
-    source = o.memory.source
-    if source is None or o.memory.transport is None or traits_of(o.memory.transport).opens_storage:
+    source = o.state.source
+    if source is None or o.state.transport is None or traits_of(o.state.transport).opens_storage:
         return o
     # A later attempt may reuse what the first one has read, so the record never changes after the first request.
-    if intents.find(o.memory, intents.VOLUME) is None:
+    if intents.find(o.state, intents.VOLUME) is None:
         parent = _find_parent(source, context.cinder)
-        return replace(o, source_parent=parent, memory=replace(o.memory, source_parent=_describe(parent)))
-    if o.memory.source_parent and o.bank is not None and o.bank.manifest:
+        return replace(o, source_parent=parent, state=replace(o.state, source_parent=_describe(parent)))
+    if o.state.source_parent and o.bank is not None and o.bank.manifest:
         return replace(o, source_parent=_find_parent(source, context.cinder))
     return o
 
@@ -85,10 +85,10 @@ def wait_for_flattening(o: BackupObserved) -> Wait | None:
 
 def require_same_parent(o: BackupObserved) -> None:
     """Raise if Cinder may have flattened the source since the backup requested its temporary volume."""
-    before = o.memory.source_parent
+    before = o.state.source_parent
     if before is not None and before != _describe(o.source_parent):
         raise ResourceFailed(
-            f"volume {required(o.memory.source).id} was created from {before}, whose deletion began or ended during"
+            f"volume {required(o.state.source).id} was created from {before}, whose deletion began or ended during"
             " this backup. On Ceph, the temporary volume can then read zeros, so the backup is not committed. The"
             " volume itself is not affected; create a new VolumeBackup",
             reason="VolumeFailed",

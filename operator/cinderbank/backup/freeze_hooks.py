@@ -2,7 +2,7 @@
 
     FindPods ─► Freeze: check all Pods ─► Freeze: each hook in turn ─► (snapshots) ─► EndSnapshots ─► Thaw
 
-The long waits come first, while nothing is frozen and `SetMemory.targets` is empty. Once any container may be frozen,
+The long waits come first, while nothing is frozen and `SetState.targets` is empty. Once any container may be frozen,
 the leader waits only seconds for an unresponsive one. A back-off of the leader's own backup must not delay a thaw, so
 only FindPods is an Effect. Freeze and Thaw narrow the types of `Wait.perform`, because only a set takes these steps.
 """
@@ -22,15 +22,15 @@ from cinderbank.backup.sets import (
     Hooks,
     HookState,
     OnError,
-    SetMemory,
     SetStage,
+    SetState,
     SnapshotProblem,
 )
-from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest
+from cinderbank.backup.steps import BackupObserved, BackupRequest, BackupState
 from cinderbank.errors import CinderbankError, Permanent, format_names
 from cinderbank.ports.clock import Clock
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, required
+from cinderbank.runs.state import RunState, required
 from cinderbank.runs.steps import Effect, Step, Wait
 
 MISSING_POD_TIMEOUT = timedelta(minutes=2)
@@ -84,10 +84,10 @@ class _PodReply:
 class FindPods(Effect):
     """Become the leader and check the Pods. The containers are recorded in the status before a hook runs in them."""
 
-    state: SetMemory
+    state: SetState
 
-    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:
-        return replace(memory, set=_check_pods(o, context.hooks, begin_check(o, self.state)))
+    def perform(self, o: BackupObserved, context: _HookContext, state: BackupState) -> BackupState:
+        return replace(state, set=_check_pods(o, context.hooks, begin_check(o, self.state)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,34 +95,34 @@ class Freeze(Wait):
     """Check the Pods until all can run their hooks. Then run `before` in the containers, one hook after another."""
 
     @classmethod
-    def of(cls, state: SetMemory) -> Freeze:
+    def of(cls, state: SetState) -> Freeze:
         if state.is_checking:
             return cls(POD_POLL_SECONDS, "WaitingForHookPods", f"nothing is frozen yet{format_awaited_hook(state)}")
         return cls(HOOK_POLL_SECONDS, "Freezing", f"running `before` of the hooks{format_awaited_hook(state)}")
 
-    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:  # type: ignore[override]
-        state = required(memory.set)
+    def perform(self, o: BackupObserved, context: _HookContext, run_state: BackupState) -> BackupState:  # type: ignore[override]
+        state = required(run_state.set)
         if state.is_checking:
-            return replace(memory, set=_check_pods(o, context.hooks, state))
-        return replace(memory, set=_run_next_hook(o, context, state, _freeze_token(memory, state)))
+            return replace(run_state, set=_check_pods(o, context.hooks, state))
+        return replace(run_state, set=_run_next_hook(o, context, state, _freeze_token(run_state, state)))
 
 
 @dataclass(frozen=True, slots=True)
 class EndSnapshots(Step):
     """Record which members have their snapshots, and report Pods that started after the check and were not frozen."""
 
-    state: SetMemory
+    state: SetState
 
     @classmethod
-    def of(cls, state: SetMemory) -> EndSnapshots:
+    def of(cls, state: SetState) -> EndSnapshots:
         return cls(state)
 
-    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: _HookContext, state: BackupState) -> BackupState:
         replies = _find_unfrozen_pods(o, context.hooks, self.state)
         if any(each.is_silent for each in replies) and self.state.silent_since is None:
             # The Pods could not be listed. The application is frozen, so there is only one more try, at once.
-            return replace(memory, set=replace(required(memory.set), silent_since=o.now))
-        return replace(memory, set=begin_thaw(o, _with_problems(self.state, replies)))
+            return replace(state, set=replace(required(state.set), silent_since=o.now))
+        return replace(state, set=begin_thaw(o, _with_problems(self.state, replies)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,15 +130,15 @@ class Thaw(Wait):
     """Run `after` in the containers, the last hook first. An unreachable container does not delay the others."""
 
     @classmethod
-    def of(cls, state: SetMemory) -> Thaw:
+    def of(cls, state: SetState) -> Thaw:
         return cls(HOOK_POLL_SECONDS, "Thawing", f"running `after` of the hooks{format_awaited_hook(state)}")
 
-    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:  # type: ignore[override]
-        state = required(memory.set)
+    def perform(self, o: BackupObserved, context: _HookContext, run_state: BackupState) -> BackupState:  # type: ignore[override]
+        state = required(run_state.set)
         pending: list[_PodReply] = []
         for hook in reversed(required(o.request.set).hooks):
             targets = _targets_of(state, hook)
-            replies = _zip_replies(hook, targets, _request_thaw(context.hooks, memory, hook, targets))
+            replies = _zip_replies(hook, targets, _request_thaw(context.hooks, run_state, hook, targets))
             pending += _pending_replies(o, state, replies)
             finished = {each.target: each for each in replies if each not in pending}
             state = _with_problems(state, [*finished.values()])
@@ -146,21 +146,21 @@ class Thaw(Wait):
             if not all(each.is_silent for each in pending):
                 break  # a command is still running, and the earlier hooks have to thaw after it
         if state.targets:
-            return replace(memory, set=_with_pending(state, pending))
-        return replace(memory, set=begin_thaw(o, state))  # nothing is left, so this ends the stage
+            return replace(run_state, set=_with_pending(state, pending))
+        return replace(run_state, set=begin_thaw(o, state))  # nothing is left, so this ends the stage
 
 
-def holds_freeze(memory: Memory) -> bool:
+def holds_freeze(run_state: RunState) -> bool:
     """Return True for a leader that may have frozen a container. No cloud or bank outage may delay its thaw."""
-    state = memory.set if isinstance(memory, BackupMemory) else None
-    return state is not None and state.leader == memory.backup_id and bool(state.targets)
+    state = run_state.set if isinstance(run_state, BackupState) else None
+    return state is not None and state.leader == run_state.backup_id and bool(state.targets)
 
 
-def max_wait_seconds(memory: BackupMemory, now: datetime) -> float:
+def max_wait_seconds(run_state: BackupState, now: datetime) -> float:
     """Return the limit for the delay of the next reconciliation. Neither a frozen application nor the other members of
     the set must wait for the back-off of their leader."""
-    state = memory.set
-    if not memory.failures or state is None or state.leader != memory.backup_id:
+    state = run_state.set
+    if not run_state.failures or state is None or state.leader != run_state.backup_id:
         return math.inf
     if now > state.deadline + RESPONSE_MARGIN:
         return math.inf
@@ -169,11 +169,11 @@ def max_wait_seconds(memory: BackupMemory, now: datetime) -> float:
     return BACK_OFF_POLL_SECONDS if state.stage is SetStage.SNAPSHOTTING else math.inf
 
 
-def format_awaited_hook(state: SetMemory | None) -> str:
+def format_awaited_hook(state: SetState | None) -> str:
     return f"; waiting for {state.waiting_for}" if state is not None and state.waiting_for else ""
 
 
-def begin_thaw(o: BackupObserved, state: SetMemory) -> SetMemory:
+def begin_thaw(o: BackupObserved, state: SetState) -> SetState:
     """Return the state that thaws every hook that may have started, or WaitingForRun if nothing is left to thaw."""
     begun = required(o.request.set).hooks[: state.hooks_done + 1]
     targets: list[HookContainer] = []
@@ -186,30 +186,30 @@ def begin_thaw(o: BackupObserved, state: SetMemory) -> SetMemory:
     return _with_stage(state, SetStage.THAWING, o.now + sum((4 * each.timeout for each in begun), RESPONSE_MARGIN))
 
 
-def begin_check(o: BackupObserved, state: SetMemory) -> SetMemory:
+def begin_check(o: BackupObserved, state: SetState) -> SetState:
     """Return the state in which the Pods are checked. Its deadline leaves time for the freeze of another set."""
     limit = max([MISSING_POD_TIMEOUT, *(each.timeout + each.max_freeze for each in required(o.request.set).hooks)])
     return _with_stage(replace(state, targets=(), problem=None), SetStage.FREEZING, o.now + limit + RESPONSE_MARGIN)
 
 
-def _freeze_token(memory: BackupMemory, state: SetMemory) -> str:
+def _freeze_token(run_state: BackupState, state: SetState) -> str:
     """Return what identifies this freeze. A container runs a hook once for each token, so a set that has queued again
     needs a new one."""
-    requeues = intents.count_tries(memory, REQUEUED)
+    requeues = intents.count_tries(run_state, REQUEUED)
     return f"{state.leader}-{requeues}" if requeues else state.leader
 
 
 def _request_thaw(
-    pods: Hooks, memory: BackupMemory, hook: FreezeHook, targets: Sequence[HookContainer]
+    pods: Hooks, state: BackupState, hook: FreezeHook, targets: Sequence[HookContainer]
 ) -> Sequence[HookState]:
     """Thaw the containers. For a set that yields, it only matters that they thaw, and not whether the freeze held."""
-    responses = pods.thaw(_freeze_token(memory, required(memory.set)), hook, targets)
-    if intents.find(memory, YIELDING) is None:
+    responses = pods.thaw(_freeze_token(state, required(state.set)), hook, targets)
+    if intents.find(state, YIELDING) is None:
         return responses
     return [HookState(True) if each.has_thawed else each for each in responses]
 
 
-def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
+def _check_pods(o: BackupObserved, pods: Hooks, state: SetState) -> SetState:
     """List and check the Pods of all hooks, and return the next state: wait, start to freeze, or end on a fatal
     problem. Wait a while for a Pending Pod, whose start would invalidate the freeze. If it stays Pending, ignore it."""
     replies: list[_PodReply] = []
@@ -221,7 +221,7 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
                     _PodReply(hook, None, HookState(False, SnapshotProblem("HookUnreachable", f"Pod {pod} is Pending")))
                 )
             targets = pods.targets(hook)
-            replies += _zip_replies(hook, targets, pods.check(_freeze_token(o.memory, state), hook, targets))
+            replies += _zip_replies(hook, targets, pods.check(_freeze_token(o.state, state), hook, targets))
         except CinderbankError as error:
             replies.append(_lookup_failure(hook, error))
     unheld = None
@@ -244,7 +244,7 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
 
 
 def _find_unheld_writes(
-    o: BackupObserved, pods: Hooks, state: SetMemory, replies: Sequence[_PodReply]
+    o: BackupObserved, pods: Hooks, state: SetState, replies: Sequence[_PodReply]
 ) -> SnapshotProblem | None:
     """Return a problem if a Pod can write to several volumes of the set between their snapshots. It is never fatal,
     because the backups are as good as those without hooks."""
@@ -261,14 +261,14 @@ def _find_unheld_writes(
         shared = pvcs & in_set
         if len(shared) > 1 and not shared <= held:
             message = (
-                f"Pod {pod} mounts the PVCs {format_names(sorted(shared), most=3)}, and no hook with `after` or"
+                f"Pod {pod} mounts the PVCs {format_names(sorted(shared), maximum=3)}, and no hook with `after` or"
                 " `readyLine` stops its writes between their snapshots. Add one, such as fsfreeze for each volume"
             )
             return SnapshotProblem(WRITES_NOT_HELD, message)
     return None
 
 
-def _run_next_hook(o: BackupObserved, context: _HookContext, state: SetMemory, token: str) -> SetMemory:
+def _run_next_hook(o: BackupObserved, context: _HookContext, state: SetState, token: str) -> SetState:
     """Start or poll `before` of one hook, and return the next state: wait, go on, or thaw after a fatal problem."""
     hook = required(o.request.set).hooks[state.hooks_done]
     targets = _targets_of(state, hook)
@@ -295,7 +295,7 @@ def _may_keep_others_frozen(reply: _PodReply, silence: timedelta) -> bool:
     return silence <= limit
 
 
-def _find_unfrozen_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> list[_PodReply]:
+def _find_unfrozen_pods(o: BackupObserved, pods: Hooks, state: SetState) -> list[_PodReply]:
     """Return a problem for each container that a hook selects now but has not frozen, or for a failed lookup."""
     replies: list[_PodReply] = []
     for hook in required(o.request.set).hooks:
@@ -309,7 +309,7 @@ def _find_unfrozen_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> lis
     return replies
 
 
-def _advance_freeze(o: BackupObserved, state: SetMemory) -> SetMemory:
+def _advance_freeze(o: BackupObserved, state: SetState) -> SetState:
     """Return the state in which the next hook freezes its containers, or Snapshotting after the last hook."""
     hooks = required(o.request.set).hooks
     if state.targets and state.hooks_done < len(hooks):
@@ -324,11 +324,11 @@ def snapshot_limit(request: BackupRequest) -> timedelta:
     return min([request.timeouts.snapshot, *(each.max_freeze * THAW_AT_FRACTION for each in hooks)])
 
 
-def _with_stage(state: SetMemory, stage: SetStage, deadline: datetime) -> SetMemory:
+def _with_stage(state: SetState, stage: SetStage, deadline: datetime) -> SetState:
     return replace(state, stage=stage, deadline=deadline, waiting_for="", silent_since=None)
 
 
-def _targets_of(state: SetMemory, hook: FreezeHook) -> list[HookContainer]:
+def _targets_of(state: SetState, hook: FreezeHook) -> list[HookContainer]:
     return [each for each in state.targets if each.hook == hook.name]
 
 
@@ -340,30 +340,30 @@ def _lookup_failure(hook: FreezeHook, error: CinderbankError) -> _PodReply:
     return _PodReply(hook, None, HookState(isinstance(error, Permanent), SnapshotProblem(error.reason, error.message)))
 
 
-def _pending_replies(o: BackupObserved, state: SetMemory, replies: Sequence[_PodReply]) -> list[_PodReply]:
+def _pending_replies(o: BackupObserved, state: SetState, replies: Sequence[_PodReply]) -> list[_PodReply]:
     return [each for each in replies if not each.response.is_over and o.now <= state.deadline]
 
 
-def _with_silence(state: SetMemory, is_silent: bool, now: datetime) -> SetMemory:
+def _with_silence(state: SetState, is_silent: bool, now: datetime) -> SetState:
     return replace(state, silent_since=(state.silent_since or now) if is_silent else None)
 
 
-def _silence_duration(state: SetMemory, now: datetime) -> timedelta:
+def _silence_duration(state: SetState, now: datetime) -> timedelta:
     return now - (state.silent_since or now)
 
 
-def _with_pending(state: SetMemory, pending: Sequence[_PodReply]) -> SetMemory:
+def _with_pending(state: SetState, pending: Sequence[_PodReply]) -> SetState:
     first = max(pending, key=lambda each: each.is_silent)
     more = f" (and {len(pending) - 1} more)" if len(pending) > 1 else ""
     cause = "" if first.response.problem is None else f": {first.response.problem.message}"
     return replace(state, waiting_for=f"{first.location}{more}{cause}")
 
 
-def _has_failed(state: SetMemory) -> bool:
+def _has_failed(state: SetState) -> bool:
     return state.problem is not None and state.problem.fatal
 
 
-def _with_problems(state: SetMemory, replies: Sequence[_PodReply]) -> SetMemory:
+def _with_problems(state: SetState, replies: Sequence[_PodReply]) -> SetState:
     """Return the state with the problems of `replies`, which have finished or timed out. The first problem sets the
     reason. Later messages are appended, because they may report that something is still frozen."""
     for each in replies:

@@ -21,7 +21,7 @@ from datetime import datetime
 
 from cinderbank.backup.quota import reserve_extension_quota
 from cinderbank.backup.size import extension_gib
-from cinderbank.backup.steps import BackupMemory, BackupObserved, Incremental
+from cinderbank.backup.steps import BackupObserved, BackupState, Incremental
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, OverQuota, Unsupported
 from cinderbank.facts import GIB, MIB, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
@@ -36,7 +36,7 @@ from cinderbank.runs.rules import (
     throttle_delete,
     wait_for_create,
 )
-from cinderbank.runs.state import Memory, Phase, StepIntent, Transport, TransportChoice, required
+from cinderbank.runs.state import Phase, RunState, StepIntent, Transport, TransportChoice, required
 from cinderbank.runs.steps import DeleteVolume, Effect, FallBack, ReconcileContext, Step
 from cinderbank.runs.transport.disk_size import image_disk_bytes
 from cinderbank.runs.transport.glance import wait_until_available
@@ -47,16 +47,16 @@ LITTLE_DATA_BYTES = 4 * MIB
 
 def needs_proof(o: BackupObserved) -> bool:
     """Return True if the operator has chosen VDI. `transport: Vdi` is an order that allows no fallback."""
-    return o.memory.transport is Transport.VDI and o.request.transport.allows_any_format
+    return o.state.transport is Transport.VDI and o.request.transport.allows_any_format
 
 
-def plan_proof(o: BackupObserved, previous: BackupDescription | None) -> BackupMemory:
+def plan_proof(o: BackupObserved, previous: BackupDescription | None) -> BackupState:
     """Return the state with the choice of the short proof, if that is likely to succeed."""
     request = o.request
     # Only a snapshot that the backup keeps to its end can give the second temporary volume that a doubt needs.
     has_own_snapshot = not (request.snapshot_id or request.root_disk_of)
     is_short = has_own_snapshot and request.incremental is Incremental.AUTO and _suits_short_proof(previous)
-    return intents.track_since(o.memory, intents.SHORT_PROOF, o.now, holds=is_short)
+    return intents.track_since(o.state, intents.SHORT_PROOF, o.now, holds=is_short)
 
 
 def _suits_short_proof(previous: BackupDescription | None) -> bool:
@@ -68,36 +68,36 @@ def _suits_short_proof(previous: BackupDescription | None) -> bool:
     return not was_rewritten
 
 
-def _is_short(memory: Memory) -> bool:
-    return intents.find(memory, intents.SHORT_PROOF) is not None
+def _is_short(state: RunState) -> bool:
+    return intents.find(state, intents.SHORT_PROOF) is not None
 
 
-def _is_measured(memory: Memory) -> bool:
-    return intents.find(memory, intents.MEASURED) is not None
+def _is_measured(state: RunState) -> bool:
+    return intents.find(state, intents.MEASURED) is not None
 
 
-def _is_extended(memory: Memory, volume: VolumeFacts) -> bool:
-    has_asked = intents.find(memory, intents.EXTENSION) is not None
-    return has_asked and volume.size_gib * GIB > required(memory.size_bytes)
+def _is_extended(state: RunState, volume: VolumeFacts) -> bool:
+    has_asked = intents.find(state, intents.EXTENSION) is not None
+    return has_asked and volume.size_gib * GIB > required(state.size_bytes)
 
 
-def with_findings(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
+def with_findings(o: BackupObserved, state: BackupState) -> BackupState:
     """Return the state that records a finished extension, and a VDI image with exactly the size of the volume."""
-    if memory.size_bytes is None:
-        return memory
-    extended_ids = [each.id for each in o.volumes if _is_extended(memory, each)]
-    memory = intents.record_listing(memory, intents.EXTENSION, extended_ids)
-    matching = [each for each in o.images if each.disk_format == "vdi" and image_disk_bytes(each) == memory.size_bytes]
-    if matching and needs_proof(o) and not _is_measured(memory):
+    if state.size_bytes is None:
+        return state
+    extended_ids = [each.id for each in o.volumes if _is_extended(state, each)]
+    state = intents.record_listing(state, intents.EXTENSION, extended_ids)
+    matching = [each for each in o.images if each.disk_format == "vdi" and image_disk_bytes(each) == state.size_bytes]
+    if matching and needs_proof(o) and not _is_measured(state):
         # An image from before the extension has done its job. One from after it has yet to be judged.
         used_up_id = "" if extended_ids else matching[0].id
-        memory = intents.put(memory, StepIntent(intents.MEASURED, o.now, resource_id=used_up_id))
-    return memory
+        state = intents.put(state, StepIntent(intents.MEASURED, o.now, resource_id=used_up_id))
+    return state
 
 
 def images_to_judge(o: BackupObserved) -> list[ImageFacts]:
     """Return the images without the one that was measured before the extension, which Glance may have kept."""
-    return [each for each in o.images if not intents.is_for(o.memory, intents.MEASURED, each.id)]
+    return [each for each in o.images if not intents.is_for(o.state, intents.MEASURED, each.id)]
 
 
 def extension_step(o: BackupObserved) -> Step | None:
@@ -111,8 +111,8 @@ def extension_step(o: BackupObserved) -> Step | None:
         return _replace_volume(o, volume)  # Cinder uploads no volume with this status
     if volume.status == "extending":
         return wait_until_available(o, volume, intents.EXTENSION)
-    may_be_extended = _is_measured(o.memory) or (needs_proof(o) and _is_short(o.memory))
-    if _is_extended(o.memory, volume):
+    may_be_extended = _is_measured(o.state) or (needs_proof(o) and _is_short(o.state))
+    if _is_extended(o.state, volume):
         # Without any proof, the extension may hide that the snapshot has unpacked an inner disk.
         return None if may_be_extended else _replace_volume(o, volume)
     if needs_proof(o) and may_be_extended:
@@ -123,9 +123,9 @@ def extension_step(o: BackupObserved) -> Step | None:
 def _extend(o: BackupObserved, volume: VolumeFacts) -> Step:
     if wait := wait_until_available(o, volume, intents.IMAGE) or wait_for_create(o, intents.EXTENSION):
         return wait
-    if intents.is_for(o.memory, intents.EXTENSION, volume.id):
+    if intents.is_for(o.state, intents.EXTENSION, volume.id):
         return _use_raw(f"Cinder accepted the extension of the temporary volume {volume.id}, but did not carry it out")
-    return ExtendVolume(volume, extension_gib(o.memory), tuple(existing_images(o.images)))
+    return ExtendVolume(volume, extension_gib(o.state), tuple(existing_images(o.images)))
 
 
 def _replace_volume(o: BackupObserved, volume: VolumeFacts) -> Step:
@@ -139,14 +139,14 @@ def _replace_volume(o: BackupObserved, volume: VolumeFacts) -> Step:
 def judge_image(o: BackupObserved, image: ImageFacts) -> ExtendedDisk | Step | None:
     """Return how the job reads an active image of the extended volume, or the step for an image that proves nothing.
     Return None if the image must have the size of the volume, as without a proof."""
-    memory, disk_bytes = o.memory, image_disk_bytes(image)
-    size_bytes = required(memory.size_bytes)
-    if _is_measured(memory) and intents.is_done(memory, intents.EXTENSION) and (disk_bytes or 0) > size_bytes:
+    state, disk_bytes = o.state, image_disk_bytes(image)
+    size_bytes = required(state.size_bytes)
+    if _is_measured(state) and intents.is_done(state, intents.EXTENSION) and (disk_bytes or 0) > size_bytes:
         return ExtendedDisk(required(disk_bytes))  # a raw image too; the back end may have rounded the extension up
     if not needs_proof(o) or image.disk_format != "vdi":
         return None
-    if _is_short(memory) and not _is_measured(memory):
-        expected_bytes = size_bytes + extension_gib(memory) * GIB
+    if _is_short(state) and not _is_measured(state):
+        expected_bytes = size_bytes + extension_gib(state) * GIB
         if disk_bytes in (expected_bytes, None):  # if Glance does not know the size, the job checks it
             return ExtendedDisk(expected_bytes, needs_chunk_of_base=True)
         return RequireFullProof(f"the disk in the image has {disk_bytes} bytes instead of {expected_bytes}")
@@ -161,7 +161,7 @@ def judge_image(o: BackupObserved, image: ImageFacts) -> ExtendedDisk | Step | N
 
 def handle_failed_short_proof(o: BackupObserved) -> Step | None:
     job = o.transfer
-    if isinstance(job, JobFailed) and job.reason in (IMAGE_UNPROVEN, "ImageSizeMismatch") and _is_short(o.memory):
+    if isinstance(job, JobFailed) and job.reason in (IMAGE_UNPROVEN, "ImageSizeMismatch") and _is_short(o.state):
         return RequireFullProof(job.message)
     return None
 
@@ -181,11 +181,11 @@ class ExtendVolume(Effect):
     extra_gib: int
     old_images: tuple[ImageFacts, ...]
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
         # The next upload is not a retry of the one that was measured.
-        return Effect.begun(self, intents.drop(memory, intents.IMAGE), now)
+        return Effect.begun(self, intents.drop(state, intents.IMAGE), now)
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         for image in self.old_images:
             with suppress(CinderbankError):  # it only frees Glance's quota early; the clean-up tries again
                 context.glance.delete_image(image.id)
@@ -194,8 +194,8 @@ class ExtendVolume(Effect):
             context.cinder.extend_volume(self.volume.id, self.volume.size_gib + self.extra_gib)
         except (OverQuota, Forbidden, Conflict, InvalidSpec, Unsupported) as refusal:
             obstacle = f"the temporary volume cannot be extended by {self.extra_gib} GiB: {refusal.message}"
-            return _use_raw(obstacle).perform(o, context, memory)
-        return intents.record_id(memory, self.intent, self.volume.id)
+            return _use_raw(obstacle).perform(o, context, state)
+        return intents.record_id(state, self.intent, self.volume.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,10 +204,10 @@ class RequireFullProof(Effect):
 
     doubt: str
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         context.transfers.forget()
         context.records.event(str(Phase.IMAGING), f"{self.doubt}. Checking whether the volume contains a disk image")
-        return intents.reset_tries(intents.drop(memory, intents.SHORT_PROOF), intents.VOLUME)
+        return intents.reset_tries(intents.drop(state, intents.SHORT_PROOF), intents.VOLUME)
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,5 +216,5 @@ class DeleteExtendedVolume(DeleteVolume):
 
     durable = True
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
-        return DeleteVolume.begun(self, intents.drop(memory, intents.IMAGE), now)
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
+        return DeleteVolume.begun(self, intents.drop(state, intents.IMAGE), now)

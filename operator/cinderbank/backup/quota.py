@@ -17,7 +17,7 @@ from functools import partial
 
 from cinderbank.backup.sets import REQUEUED, YIELDING, SetStage
 from cinderbank.backup.size import extension_gib
-from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
+from cinderbank.backup.steps import BackupObserved, BackupRequest, BackupState, CreateVolume
 from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaRequest, QuotaState
@@ -46,72 +46,72 @@ RELEASE_SNAPSHOT = "give-back"
 """An intent whose `tries` counts the snapshots deleted to free quota. It is `seen` once the last one is gone."""
 
 
-def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: datetime) -> QuotaState:
-    source = required(memory.source)
+def backup_quota_state(request: BackupRequest, run_state: BackupState, now: datetime) -> QuotaState:
+    source = required(run_state.source)
     snapshot = (
-        allocation_of(memory, intents.SNAPSHOT, Allocation.WANTED) if _takes_snapshot(request) else Allocation.NONE
+        allocation_of(run_state, intents.SNAPSHOT, Allocation.WANTED) if _takes_snapshot(request) else Allocation.NONE
     )
     volume = allocation_of(
-        memory, intents.VOLUME, Allocation.NONE if traits_of(memory.transport).opens_storage else Allocation.LATER
+        run_state, intents.VOLUME, Allocation.NONE if traits_of(run_state.transport).opens_storage else Allocation.LATER
     )
-    need = _with_extension(QuotaNeed(source.size_gib, source.volume_type, snapshot, volume), memory)
-    if _is_releasing_snapshot(memory):
+    need = _with_extension(QuotaNeed(source.size_gib, source.volume_type, snapshot, volume), run_state)
+    if _is_releasing_snapshot(run_state):
         need = replace(need, snapshot=Allocation.LEAVING, volume=Allocation.NONE)
-    state = quota_state_of(need, memory, now)
-    gave_up_reservation = any(intents.find(memory, each) for each in (YIELDING, REQUEUED))
+    state = quota_state_of(need, run_state, now)
+    gave_up_reservation = any(intents.find(run_state, each) for each in (YIELDING, REQUEUED))
     return replace(
         state,
-        backup_id=memory.backup_id or "",
-        leads=required(memory.set).members if has_set_reservation(memory) else (),
+        backup_id=run_state.backup_id or "",
+        leads=required(run_state.set).members if has_set_reservation(run_state) else (),
         has_yielded=gave_up_reservation and not state.has_begun,
     )
 
 
-def _with_extension(need: QuotaNeed, memory: BackupMemory) -> QuotaNeed:
+def _with_extension(need: QuotaNeed, state: BackupState) -> QuotaNeed:
     """Add the GiB by which the present temporary volume is extended, so that other runs count on their release."""
-    volume = intents.find(memory, intents.VOLUME)
-    is_extended = volume is not None and intents.is_for(memory, intents.EXTENSION, volume.resource_id)
+    volume = intents.find(state, intents.VOLUME)
+    is_extended = volume is not None and intents.is_for(state, intents.EXTENSION, volume.resource_id)
     if not is_extended or need.volume not in (Allocation.HELD, Allocation.LEAVING):
         return need
-    return replace(need, extension=need.volume, extension_gib=extension_gib(memory))
+    return replace(need, extension=need.volume, extension_gib=extension_gib(state))
 
 
-def has_set_reservation(memory: BackupMemory) -> bool:
+def has_set_reservation(run_state: BackupState) -> bool:
     """Return True for a leader whose set has quota for the snapshots of all members. After the stage Snapshotting, a
     member either has its snapshot, or requests quota by itself."""
-    state = memory.set
+    state = run_state.set
     if state is None:
         return False
     if state.is_checking:
-        return not memory.failures  # a leader that is blocked, for example without its bank, cannot even yield
+        return not run_state.failures  # a leader that is blocked, for example without its bank, cannot even yield
     return state.stage in (SetStage.FREEZING, SetStage.SNAPSHOTTING)
 
 
 def backup_quota_states(
-    request: BackupRequest, memory: BackupMemory, now: datetime, project: str
+    request: BackupRequest, state: BackupState, now: datetime, project: str
 ) -> dict[str, QuotaState]:
-    if memory.source is None or memory.is_final:
+    if state.source is None or state.is_final:
         return {}
-    return states_by_project(backup_quota_state(request, memory, now), memory, project)
+    return states_by_project(backup_quota_state(request, state, now), state, project)
 
 
 def reserve_initial_quota(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
-    request, memory = seen.request, seen.memory
-    if memory.source is None or intents.has_created(memory):
+    request, run_state = seen.request, seen.state
+    if run_state.source is None or intents.has_created(run_state):
         return seen
-    state = backup_quota_state(request, memory, seen.now)
-    if request.snapshot_id is not None and memory.snapshot_taken_at is None:
+    state = backup_quota_state(request, run_state, seen.now)
+    if request.snapshot_id is not None and run_state.snapshot_taken_at is None:
         seen = replace(seen, given=context.cinder.find_snapshot(request.snapshot_id))
     if seen.given is not None:  # the volume may have grown since
         state = replace(state, need=replace(state.need, size_gib=seen.given.size_gib))
-    return reserve_quota(seen, context, state, may_try=intents.find(memory, RELEASE_SNAPSHOT) is None)
+    return reserve_quota(seen, context, state, may_try=intents.find(run_state, RELEASE_SNAPSHOT) is None)
 
 
 def reserve_step_quota(step: Step, seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Reserve the quota that `step` would use. Return the observation, with a `shortage` if that is not possible."""
-    if seen.memory.source is None:
+    if seen.state.source is None:
         return seen
-    state = backup_quota_state(seen.request, seen.memory, seen.now)
+    state = backup_quota_state(seen.request, seen.state, seen.now)
     if not isinstance(step, CreateVolume):
         return reserve_nodes_quota(seen, context, state, step)
     snapshot = Allocation.HELD if _takes_snapshot(seen.request) else Allocation.NONE
@@ -121,8 +121,8 @@ def reserve_step_quota(step: Step, seen: BackupObserved, context: ReconcileConte
 
 def reserve_extension_quota(o: BackupObserved, context: ReconcileContext) -> None:
     """Reserve quota for the extension of the temporary volume (image_proof.py), or raise OverQuota."""
-    state = backup_quota_state(o.request, o.memory, o.now)
-    need = replace(state.need, extension=Allocation.WANTED, extension_gib=extension_gib(o.memory))
+    state = backup_quota_state(o.request, o.state, o.now)
+    need = replace(state.need, extension=Allocation.WANTED, extension_gib=extension_gib(o.state))
     read = partial(try_read_quota, context.cinder)
     if shortage := context.ask_quota(
         QuotaRequest(context.project, replace(state, need=need), o.now, read, is_optional=True)
@@ -132,10 +132,10 @@ def reserve_extension_quota(o: BackupObserved, context: ReconcileContext) -> Non
 
 def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], Step | None]) -> Step | None:
     """Return the step that handles a quota shortage, or None if there is none. Raise if it has lasted too long."""
-    if _is_releasing_snapshot(o.memory):
+    if _is_releasing_snapshot(o.state):
         return delete_snapshots(o) or BeginAgain()
     if o.shortage is None:
-        _fail_after_refusals(o.memory)
+        _fail_after_refusals(o.state)
         return None
     if o.shortage.passes:
         return wait_for_quota(o)
@@ -151,28 +151,28 @@ def _takes_snapshot(request: BackupRequest) -> bool:
     return not (request.snapshot_id or request.root_disk_of)
 
 
-def _fail_after_refusals(memory: BackupMemory) -> None:
+def _fail_after_refusals(state: BackupState) -> None:
     """Raise if Cinder keeps refusing the first resource, so that a hidden quota cannot block a backup for ever."""
-    error = memory.last_error
-    is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= MAX_REFUSALS
-    if is_refused and not intents.has_created(memory):
-        raise OverQuota(f"{required(error).message}. It was refused {memory.failures} times")
+    error = state.last_error
+    is_refused = error is not None and error.reason == OverQuota.default_reason and state.failures >= MAX_REFUSALS
+    if is_refused and not intents.has_created(state):
+        raise OverQuota(f"{required(error).message}. It was refused {state.failures} times")
 
 
-def _is_releasing_snapshot(memory: BackupMemory) -> bool:
-    return intents.find(memory, RELEASE_SNAPSHOT) is not None and not intents.is_done(memory, RELEASE_SNAPSHOT)
+def _is_releasing_snapshot(state: BackupState) -> bool:
+    return intents.find(state, RELEASE_SNAPSHOT) is not None and not intents.is_done(state, RELEASE_SNAPSHOT)
 
 
 def _can_retake_snapshot(o: BackupObserved) -> bool:
     """Return True if retries remain and nothing was, or may be, made from the snapshot: a new one has other data."""
-    memory = o.memory
+    state = o.state
     return not (
-        (memory.set is not None and memory.backup_id in memory.set.taken)
-        or intents.has_lost(memory)
-        or intents.made_something(memory, intents.VOLUME)
-        or intents.find(memory, intents.IMAGE)
-        or (memory.transfer_attempt and not memory.no_ceph)  # a job checks at its end that its RBD snapshot exists
-        or intents.count_tries(memory, RELEASE_SNAPSHOT) > o.request.retry_limit
+        (state.set is not None and state.backup_id in state.set.taken)
+        or intents.has_lost(state)
+        or intents.made_something(state, intents.VOLUME)
+        or intents.find(state, intents.IMAGE)
+        or (state.transfer_attempt and not state.no_ceph)  # a job checks at its end that its RBD snapshot exists
+        or intents.count_tries(state, RELEASE_SNAPSHOT) > o.request.retry_limit
     )
 
 
@@ -183,19 +183,19 @@ class GiveBack(Step):
     intent = RELEASE_SNAPSHOT
     why: str
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         message = (
             f"not enough quota for the temporary volume: {self.why}. The snapshot is deleted, and taken again later"
         )
         context.records.event(QUOTA_TOO_SMALL, message, warning=True)
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
 class BeginAgain(Step):
     """Forget the snapshot that was deleted to free quota, so that a new one is taken."""
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         for step in (intents.SNAPSHOT, intents.VOLUME, DeleteSnapshot.intent, TOO_SMALL_SINCE):
-            memory = intents.drop(memory, step)
-        return replace(intents.mark_done(memory, RELEASE_SNAPSHOT), snapshot_taken_at=None, size_bytes=None)
+            state = intents.drop(state, step)
+        return replace(intents.mark_done(state, RELEASE_SNAPSHOT), snapshot_taken_at=None, size_bytes=None)

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from cinderbank.backup.root_volume import ROOT_DISK_UNSUPPORTED, resolve_volume_type
-from cinderbank.backup.steps import BackupMemory, BackupObserved
+from cinderbank.backup.steps import BackupObserved, BackupState
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, OverQuota, ResourceFailed, SourceGone, Unsupported
 from cinderbank.facts import (
     ImageFacts,
@@ -43,7 +43,7 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import Memory, RunObserved, required
+from cinderbank.runs.state import RunObserved, RunState, required
 from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
 from cinderbank.runs.transport.glance import UploadToImage, wait_for_import_to_end
 from cinderbank.runs.volume_properties import is_restored_property
@@ -109,18 +109,18 @@ def with_root_disk(o: BackupObserved, context: ReconcileContext) -> BackupObserv
     server = nova.find_own_server(server_id)
     if server is None:
         raise _server_gone_error(o)
-    if o.memory.source is None and not nova.has_root_disk(server):
+    if o.state.source is None and not nova.has_root_disk(server):
         message = f"server {server_id} of spec.source.rootDiskOf boots from a volume; back up that volume instead"
         raise Unsupported(message, reason=ROOT_DISK_UNSUPPORTED)
     disk = root_disk_of(server)
-    if o.memory.source is None:  # a misspelled type must fail before Nova copies the disk
+    if o.state.source is None:  # a misspelled type must fail before Nova copies the disk
         disk = replace(disk, volume_type=resolve_volume_type(o.request.root_disk_volume_type, context.cinder))
     return replace(o, server=server, source=disk)
 
 
 def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the images as `snapshots`, and the server while one is unfinished. A clean-up does not need Nova."""
-    name = intents.root_image_name(required(o.memory.backup_id))
+    name = intents.root_image_name(required(o.state.backup_id))
     images = existing_images(context.glance.images_named(name))
     volume_snapshots: Sequence[SnapshotFacts] = ()
     if o.is_ending:
@@ -134,11 +134,11 @@ def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObse
             nova = required(context.nova)()
             o = replace(o, server=nova.find_own_server(required(o.request.root_disk_of)))
             images = existing_images(context.glance.images_named(name))
-        if not images and _may_have_lacked_quota(o.memory):
+        if not images and _may_have_lacked_quota(o.state):
             o = replace(o, shares_image_quota=_has_temporary_images(o, context))
     # A repeated request may have left several images. The rules use the first, and the clean-up deletes all.
     images.sort(key=_is_active, reverse=True)
-    root_images = [_as_snapshot(each, required(o.memory.source)) for each in images]
+    root_images = [_as_snapshot(each, required(o.state.source)) for each in images]
     return replace(o, snapshots=[*root_images, *volume_snapshots])
 
 
@@ -146,13 +146,13 @@ def _is_active(image: ImageFacts) -> bool:
     return image.status == "active"
 
 
-def _may_have_lacked_quota(memory: BackupMemory) -> bool:
+def _may_have_lacked_quota(state: BackupState) -> bool:
     """For a backup without an image: True if Glance has refused one, or Nova may have deleted one after its upload."""
-    return _was_over_quota(memory) or intents.has_created(memory)
+    return _was_over_quota(state) or intents.has_created(state)
 
 
-def _was_over_quota(memory: Memory) -> bool:
-    return memory.last_error is not None and memory.last_error.reason == OverQuota.default_reason
+def _was_over_quota(state: RunState) -> bool:
+    return state.last_error is not None and state.last_error.reason == OverQuota.default_reason
 
 
 def _has_temporary_images(o: BackupObserved, context: ReconcileContext) -> bool:
@@ -212,7 +212,7 @@ def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
         raise Unsupported(f"server {o.request.root_disk_of} {image.obstacle}", reason=ROOT_DISK_UNSUPPORTED)
     if image is not None and image.status == "available":
         return image
-    if o.memory.snapshot_taken_at is not None:
+    if o.state.snapshot_taken_at is not None:
         message = "the image of the root disk was deleted or deactivated while it was needed; create a new VolumeBackup"
         raise SourceGone(message, reason="SnapshotLost")
     if image is not None and image.is_importing:
@@ -279,20 +279,20 @@ def _is_being_imaged(server: ServerFacts) -> bool:
 
 
 def _request_image(o: BackupObserved, server: ServerFacts) -> Step:
-    memory = o.memory
-    last = o.memory.last_error
+    state = o.state
+    last = o.state.last_error
     if wait := wait_for_create(o, intents.SNAPSHOT):
         return wait
     error = ResourceFailed(
         f"Nova has deleted the image of server {server.id} again, and does not tell users why. Usually the Glance quota"
-        f" is too small for {required(memory.source).size_gib} GiB: delete images, or ask for more. Otherwise, the guest"
+        f" is too small for {required(state.source).size_gib} GiB: delete images, or ask for more. Otherwise, the guest"
         " agent that os_require_quiesce needs is not running, or Glance has refused the disk or an expired token",
         reason=IMAGE_FAILED,
     )
-    if intents.made_something(memory, intents.SNAPSHOT):
+    if intents.made_something(state, intents.SNAPSHOT):
         _require_retry(o, error)
-    is_refused = last is not None and last.reason == Conflict.default_reason and memory.failures >= MAX_REFUSALS
-    if is_refused or intents.count_tries(memory, intents.LOST + intents.SNAPSHOT) >= _MAX_UNANSWERED:
+    is_refused = last is not None and last.reason == Conflict.default_reason and state.failures >= MAX_REFUSALS
+    if is_refused or intents.count_tries(state, intents.LOST + intents.SNAPSHOT) >= _MAX_UNANSWERED:
         message = f"Nova creates no image of server {server.id}; tell the cloud's administrator"
         raise ResourceFailed(message + (f": {last.message}" if last else ""), reason=IMAGE_FAILED)
     if o.shares_image_quota and age_seconds(o, intents.SNAPSHOT) < o.request.timeouts.image.total_seconds():
@@ -327,13 +327,13 @@ def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
 
 
 def _require_retry(o: BackupObserved, error: ResourceFailed) -> None:
-    if intents.count_tries(o.memory, intents.SNAPSHOT) > min(_MAX_RETRIES, o.request.retry_limit):
+    if intents.count_tries(o.state, intents.SNAPSHOT) > min(_MAX_RETRIES, o.request.retry_limit):
         raise error
 
 
 def _server_gone_error(o: BackupObserved) -> SourceGone:
     cause = "check the ID and the credentials"
-    if o.memory.source is not None:
+    if o.state.source is not None:
         cause = "it was deleted before its root disk was copied. Its earlier backups can still be restored"
     return SourceGone(f"the project has no server {o.request.root_disk_of}; {cause}", reason="ServerNotFound")
 
@@ -344,8 +344,8 @@ class CreateRootImage(Effect):
     durable = True
     server_id: str
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        name = intents.root_image_name(required(memory.backup_id))
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        name = intents.root_image_name(required(state.backup_id))
         properties = {intents.OWNER_PROPERTY: o.request.owner} if o.request.owner else None
         try:
             image_id = required(context.nova)().create_image(self.server_id, name, properties)
@@ -354,27 +354,27 @@ class CreateRootImage(Effect):
                 raise
             remedy = "delete images, or ask for more" if isinstance(error, OverQuota) else "this needs the role member"
             raise ResourceFailed(f"{error.message}; {remedy}", reason=IMAGE_FAILED) from error
-        return intents.record_id(memory, self.intent, image_id)
+        return intents.record_id(state, self.intent, image_id)
 
 
 @dataclass(frozen=True, slots=True)
 class ReplaceRootImage(UploadToImage):
     """Repeat a failed upload without Nova's image. Otherwise backups could wait for each other's Glance quota."""
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         with suppress(CinderbankError):  # Glance may refuse while the image has a clone; the clean-up tries again
-            for image in context.glance.images_named(intents.root_image_name(required(memory.backup_id))):
+            for image in context.glance.images_named(intents.root_image_name(required(state.backup_id))):
                 # The volume may be an RBD clone of a raw image. Glance would then only move the image into Ceph's
                 # trash, which an administrator has to purge. That is worth it only to save the backup.
                 may_have_clone = image.disk_format == "raw"
                 if _is_active(image) and (not may_have_clone or self._may_fail_for_quota(o)):
                     context.glance.delete_image(image.id)
-        return UploadToImage.perform(self, o, context, memory)
+        return UploadToImage.perform(self, o, context, state)
 
     def _may_fail_for_quota(self, o: RunObserved) -> bool:
-        is_last_try = intents.count_tries(o.memory, self.intent) >= o.request.retry_limit  # Cinder may give no reason
+        is_last_try = intents.count_tries(o.state, self.intent) >= o.request.retry_limit  # Cinder may give no reason
         was_cut_off = has_message_about(o, self.volume.id, UPLOAD_TO_IMAGE, QUOTA_EXCEEDED)
-        return _was_over_quota(o.memory) or was_cut_off or is_last_try
+        return _was_over_quota(o.state) or was_cut_off or is_last_try
 
 
 @dataclass(frozen=True, slots=True)

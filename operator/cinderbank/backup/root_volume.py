@@ -8,7 +8,7 @@ import re
 from dataclasses import dataclass, replace
 from typing import Any
 
-from cinderbank.backup.steps import BackupMemory, BackupObserved, CreateVolume
+from cinderbank.backup.steps import BackupObserved, BackupState, CreateVolume
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Unsupported, format_names
 from cinderbank.facts import ImageId, VolumeFacts
 from cinderbank.ports.cloud import Cinder
@@ -42,7 +42,7 @@ def resolve_volume_type(name_or_id: str | None, cinder: Cinder) -> str:
     for each in offered:
         if name_or_id in (each.name, each.id):
             return each.name
-    names = format_names([each.name for each in offered], most=_MAX_TYPES_SHOWN) or "none"
+    names = format_names([each.name for each in offered], maximum=_MAX_TYPES_SHOWN) or "none"
     raise Unsupported(
         f'spec.rootDiskVolumeType names the volume type "{name_or_id}", which does not exist for this project; it has'
         f" {names}. Use one of them",
@@ -50,11 +50,11 @@ def resolve_volume_type(name_or_id: str | None, cinder: Cinder) -> str:
     )
 
 
-def with_root_zone(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
+def with_root_zone(o: BackupObserved, state: BackupState) -> BackupState:
     """Return the state with the zone of the temporary volume as that of the root disk."""
-    if not o.request.root_disk_of or memory.source is None or not o.volumes:
-        return memory
-    return replace(memory, source=replace(memory.source, availability_zone=o.volumes[-1].availability_zone))
+    if not o.request.root_disk_of or state.source is None or not o.volumes:
+        return state
+    return replace(state, source=replace(state.source, availability_zone=o.volumes[-1].availability_zone))
 
 
 def check_root_volume(o: BackupObserved, volume: VolumeFacts) -> None:
@@ -98,17 +98,17 @@ class CreateVolumeFromImage(CreateVolume):
                 raise Unsupported(error.message, reason=ROOT_DISK_UNSUPPORTED, request_id=error.request_id) from error
             raise
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         try:
-            return CreateVolume.perform(self, o, context, memory)
+            return CreateVolume.perform(self, o, context, state)
         except InvalidSpec as error:
             # Only this refusal shows a member that neither Cinder nor the type has a default zone. It created nothing.
             zones = _candidate_zones(o, context) if _INVALID_ZONE.search(error.message) else []
             if not zones:
                 raise
         # A volume fails in a zone where its type has no back end, so the next one is created in the next zone.
-        failed_volumes = intents.count_tries(memory, self.intent) - 1
-        return CreateVolume.perform(replace(self, zone=zones[failed_volumes % len(zones)]), o, context, memory)
+        failed_volumes = intents.count_tries(state, self.intent) - 1
+        return CreateVolume.perform(replace(self, zone=zones[failed_volumes % len(zones)]), o, context, state)
 
 
 def _candidate_zones(o: BackupObserved, context: ReconcileContext) -> list[str]:

@@ -22,7 +22,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | `handle_quota` | too little quota is free for the backup, or for its temporary volume | see quota.py |
 | `ensure_session` | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | `ensure_transport` | no transport is chosen yet | ChooseTransport |
-| `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours or may be wrong; see flattening.py |
+| `commit_if_ready` | the manifest exists and no transfer runs | `Commit` (the commit), or Conclude(Failed) if the manifest is not ours or may be wrong; see flattening.py |
 | `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
 | `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py, root_disk.py and image_proof.py |
 
@@ -50,15 +50,15 @@ from cinderbank.backup.snapshot import (
     wait_while_busy,
 )
 from cinderbank.backup.steps import (
-    BackupMemory,
     BackupObserved,
+    BackupState,
+    Commit,
     DeleteFromBank,
     DeletionPolicy,
     DiscardSession,
     Incremental,
     OpenSession,
     PinSource,
-    Seal,
 )
 from cinderbank.backup.transport import ceph
 from cinderbank.backup.transport.registry import TRANSPORTS, choose_transport
@@ -100,49 +100,49 @@ def next_step(o: BackupObserved) -> Step:
     return apply_backoff(o, delete_key_first(o, apply_rules(RULES, o)))
 
 
-def with_updated_memory(o: BackupObserved) -> BackupObserved:
+def with_updated_state(o: BackupObserved) -> BackupObserved:
     """Return the observation with its findings, such as confirmed intents, copied into the persisted state."""
-    memory = o.memory
-    if memory.ignores_delete and o.request.deletion_policy is DeletionPolicy.RETAIN:
-        memory = replace(memory, ignores_delete=None)
-    memory = intents.record_listing(memory, intents.SNAPSHOT, [s.id for s in o.snapshots])
-    memory = intents.record_listing(memory, intents.VOLUME, [v.id for v in o.volumes])
-    memory = intents.record_listing(memory, intents.IMAGE, own_image_ids(o.images, memory))
+    state = o.state
+    if state.ignores_delete and o.request.deletion_policy is DeletionPolicy.RETAIN:
+        state = replace(state, ignores_delete=None)
+    state = intents.record_listing(state, intents.SNAPSHOT, [s.id for s in o.snapshots])
+    state = intents.record_listing(state, intents.VOLUME, [v.id for v in o.volumes])
+    state = intents.record_listing(state, intents.IMAGE, own_image_ids(o.images, state))
     if o.bank is not None and o.bank.intent:
-        memory = intents.mark_done(memory, intents.SESSION)
-    if o.bank is not None and o.bank.sealed:
-        memory = replace(
-            intents.mark_done(memory, intents.COMMIT), manifest_digest=memory.manifest_digest or o.bank.manifest_digest
+        state = intents.mark_done(state, intents.SESSION)
+    if o.bank is not None and o.bank.committed:
+        state = replace(
+            intents.mark_done(state, intents.COMMIT), manifest_digest=state.manifest_digest or o.bank.manifest_digest
         )
     if o.bank is not None and o.bank.locked_until is not None:
-        memory = replace(memory, locked_until=o.bank.locked_until)
+        state = replace(state, locked_until=o.bank.locked_until)
     if o.bank is not None and o.bank.base_id is not None:
-        memory = replace(memory, base_id=o.bank.base_id)
+        state = replace(state, base_id=o.bank.base_id)
     if o.bank is not None and o.bank.content_format is not None:
-        memory = replace(memory, content_format=o.bank.content_format)
+        state = replace(state, content_format=o.bank.content_format)
     if isinstance(o.transfer, TransferSucceeded):
-        memory = replace(memory, content_hash=o.transfer.content_hash)
-    memory = with_findings(o, with_disk_size(o, _with_snapshot_facts(o, memory)))
-    memory = with_root_zone(o, memory)
+        state = replace(state, content_hash=o.transfer.content_hash)
+    state = with_findings(o, with_disk_size(o, _with_snapshot_facts(o, state)))
+    state = with_root_zone(o, state)
     is_not_ready = o.source is not None and o.source.status not in READY_VOLUME
-    return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_not_ready))
+    return replace(o, state=intents.track_since(state, intents.BUSY, o.now, holds=is_not_ready))
 
 
-def _with_snapshot_facts(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
+def _with_snapshot_facts(o: BackupObserved, state: BackupState) -> BackupState:
     """Return the state with the time and size of the backup, once its snapshot is `available`. The size comes from the
     snapshot, because the volume may be extended at any time."""
-    if memory.snapshot_taken_at is not None or memory.source is None:
-        return memory
+    if state.snapshot_taken_at is not None or state.source is None:
+        return state
     snapshot = o.given or first_usable(o.snapshots, frozenset({"error"}))
-    intent = intents.find(memory, intents.SNAPSHOT)
+    intent = intents.find(state, intents.SNAPSHOT)
     if snapshot is None or snapshot.status != "available" or (intent is None and o.given is None):
-        return memory
-    source = replace(memory.source, size_gib=snapshot.size_gib)
+        return state
+    source = replace(state.source, size_gib=snapshot.size_gib)
     if isinstance(snapshot, RootImage):
         source, omitted = trim_properties(replace(source, image_metadata=snapshot.properties))
-        memory = replace(memory, source_tags={**(memory.source_tags or {}), **omitted} or None)
+        state = replace(state, source_tags={**(state.source_tags or {}), **omitted} or None)
     return replace(
-        memory,
+        state,
         snapshot_taken_at=snapshot.created_at or (o.now if intent is None else intent.at),
         size_bytes=snapshot.size_gib * GIB,
         source=source,
@@ -151,12 +151,12 @@ def _with_snapshot_facts(o: BackupObserved, memory: BackupMemory) -> BackupMemor
 
 def handle_finished(o: BackupObserved) -> Step | None:
     """Once the outcome is final, delete resources that appeared late, and apply the deletion policy."""
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     if outcome is None or not outcome.final:
         return None
     if step := clean_up_late(o, lambda: _clean_cloud(o)):
         return step
-    deletes = o.request.deletion_policy is DeletionPolicy.DELETE and not o.memory.ignores_delete
+    deletes = o.request.deletion_policy is DeletionPolicy.DELETE and not o.state.ignores_delete
     return finalizer_step(
         o,
         keeps_end_product=outcome.phase is Phase.COMPLETED and deletes,
@@ -172,19 +172,19 @@ def _delete_from_bank(o: BackupObserved) -> Step | None:
             f"spec.hold of {o.identity.name} is true, so neither the backup in the bank nor the object is deleted."
             " Set spec.hold to false to delete both, or spec.deletionPolicy to Retain to delete only the object",
         )
-    if o.memory.backup_id is None or intents.is_done(o.memory, intents.DELETE_BACKUP):
+    if o.state.backup_id is None or intents.is_done(o.state, intents.DELETE_BACKUP):
         return None
-    if o.memory.loss is not None and o.memory.loss.reason == BANK_GONE:
+    if o.state.loss is not None and o.state.loss.reason == BANK_GONE:
         return None  # there is nothing to delete from, and the BackupBank would refuse for ever
     return DeleteFromBank()
 
 
 def refuse_read_only(o: BackupObserved) -> Step | None:
-    memory = o.memory
-    if not o.is_bank_read_only or o.is_ending or (o.bank and o.bank.sealed):
+    state = o.state
+    if not o.is_bank_read_only or o.is_ending or (o.bank and o.bank.committed):
         return None
     error = Forbidden("the bank is read-only; back up to a bank with accessMode ReadWrite", reason="BankReadOnly")
-    if intents.has_created(memory) or (memory.set is not None and memory.set.leader):
+    if intents.has_created(state) or (state.set is not None and state.set.leader):
         raise error
     return ensure_finalizer(o) or BackOff(error)
 
@@ -194,32 +194,32 @@ def coordinate_set(o: BackupObserved) -> Step | None:
 
 
 def finish_committed(o: BackupObserved) -> Step | None:
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     if outcome is not None and outcome.phase is Phase.COMPLETED:
         return _clean_cloud(o) or wait_for_pv_deletion(o) or Finish(replace(outcome, final=True))
-    if o.bank is None or not o.bank.sealed:
+    if o.bank is None or not o.bank.committed:
         return None
     if o.bank.not_ours:
         if outcome is not None:
             return None
         raise DataCorrupt(o.bank.not_ours, reason=o.bank.not_ours_reason)
     # A commit record means that the backup exists, even if the run was about to fail or to be canceled.
-    message = f"backup {o.memory.backup_id} is committed to the bank"
-    if omissions := describe_omissions(o.memory.source_tags or {}):
+    message = f"backup {o.state.backup_id} is committed to the bank"
+    if omissions := describe_omissions(o.state.source_tags or {}):
         message += f", but {omissions}"
     return Conclude(RunOutcome(Phase.COMPLETED, "Committed", message, o.now))
 
 
 def finish_aborted(o: BackupObserved) -> Step | None:
-    if o.memory.outcome is None:
+    if o.state.outcome is None:
         return None
-    return _clean_cloud(o) or _clean_bank(o) or wait_for_pv_deletion(o) or Finish(replace(o.memory.outcome, final=True))
+    return _clean_cloud(o) or _clean_bank(o) or wait_for_pv_deletion(o) or Finish(replace(o.state.outcome, final=True))
 
 
 def handle_cancel(o: BackupObserved) -> Step | None:
     if not o.is_canceled:
         return None
-    if o.bank is None and intents.find(o.memory, intents.COMMIT) is not None:
+    if o.bank is None and intents.find(o.state, intents.COMMIT) is not None:
         return _back_off_for_bank(o)  # it may be committed already
     cause = "by spec.cancel" if o.request.cancel else "because the object was deleted"
     message = f"canceled {cause} before the backup was committed; nothing is kept"
@@ -228,7 +228,7 @@ def handle_cancel(o: BackupObserved) -> Step | None:
 
 def pin_source(o: BackupObserved) -> Step | None:
     """Return the next step towards recording the source volume in the status, or None once it is recorded."""
-    if o.memory.source is not None and o.memory.backup_id is not None:
+    if o.state.source is not None and o.state.backup_id is not None:
         return None
     try:
         found = _require_source(o)
@@ -238,7 +238,7 @@ def pin_source(o: BackupObserved) -> Step | None:
         return AddFinalizer()
     if o.request.set is not None and o.request.set.hooks and is_busy(found):
         return wait_while_busy(o, found)  # the set waits for this member before it freezes the application
-    return PinSource(found, o.subject.claim, ceph.choose(o))
+    return PinSource(found, o.subject.pvc, ceph.choose(o))
 
 
 def handle_quota(o: BackupObserved) -> Step | None:
@@ -250,7 +250,7 @@ def ensure_session(o: BackupObserved) -> Step | None:
         return _back_off_for_bank(o)
     if o.bank.intent:
         return None
-    if intents.is_done(o.memory, intents.SESSION):
+    if intents.is_done(o.state, intents.SESSION):
         raise SourceGone(
             "the bank no longer has the session of this backup: maintenance considered it abandoned, or someone "
             "deleted it. The stored data is not used; create a new VolumeBackup",
@@ -260,7 +260,7 @@ def ensure_session(o: BackupObserved) -> Step | None:
 
 
 def ensure_transport(o: BackupObserved) -> Step | None:
-    return None if o.memory.transport else ChooseTransport(choose_transport(o))
+    return None if o.state.transport else ChooseTransport(choose_transport(o))
 
 
 def commit_if_ready(o: BackupObserved) -> Step | None:
@@ -268,20 +268,20 @@ def commit_if_ready(o: BackupObserved) -> Step | None:
         return None
     if o.bank.not_ours:
         raise DataCorrupt(o.bank.not_ours, reason=o.bank.not_ours_reason)
-    size = o.memory.size_bytes
+    size = o.state.size_bytes
     if o.bank.size_bytes is not None and size is not None and o.bank.size_bytes != size:
         message = f"the manifest in the bank describes {o.bank.size_bytes} bytes, but the volume has {size}; it is not committed"
         raise DataCorrupt(message, reason="ManifestSizeMismatch")
     require_same_parent(o)
-    return Seal()
+    return Commit()
 
 
 def monitor_transfer(o: BackupObserved) -> Step | None:
-    return clean_up_abandoned(TRANSPORTS, o) or chosen_transport(TRANSPORTS, o.memory).check_job(o) or transfer_step(o)
+    return clean_up_abandoned(TRANSPORTS, o) or chosen_transport(TRANSPORTS, o.state).check_job(o) or transfer_step(o)
 
 
 def prepare_transfer(o: BackupObserved) -> Step:
-    return chosen_transport(TRANSPORTS, o.memory).prepare(o)
+    return chosen_transport(TRANSPORTS, o.state).prepare(o)
 
 
 def _clean_cloud(o: BackupObserved) -> Step | None:
@@ -311,21 +311,21 @@ def _delete_snapshots(o: BackupObserved) -> Step | None:
 
 def _clean_bank(o: BackupObserved) -> Step | None:
     """Return the step that deletes the session of an uncommitted backup, or None if that is done or can be skipped."""
-    memory = o.memory
+    state = o.state
     if (
-        memory.backup_id is None
-        or intents.find(memory, intents.SESSION) is None
-        or intents.is_done(memory, intents.DISCARD)
+        state.backup_id is None
+        or intents.find(state, intents.SESSION) is None
+        or intents.is_done(state, intents.DISCARD)
     ):
         return None
     # Before its first transfer a session has no data. Garbage collection deletes what is left of any session.
-    is_optional = not memory.transfer_attempt or o.is_bank_read_only
+    is_optional = not state.transfer_attempt or o.is_bank_read_only
     if o.is_offline and is_optional:
         return None
     if o.bank is None:
-        leave_to_gc = not memory.transfer_attempt and o.bank_error is not None and should_give_up(o.bank_error, memory)
+        leave_to_gc = not state.transfer_attempt and o.bank_error is not None and should_give_up(o.bank_error, state)
         return None if leave_to_gc else _back_off_for_bank(o)
-    if o.bank.sealed:
+    if o.bank.committed:
         return None  # keep it: the manifest is not ours (see `finish_committed`), but readers see a backup
     # An unanswered commit request could still take effect, and would commit what is deleted here.
     return wait_until_settled(o, intents.COMMIT) or DiscardSession(is_optional)
@@ -338,7 +338,7 @@ def _back_off_for_bank(o: BackupObserved) -> BackOff:
 def _require_source(o: BackupObserved) -> VolumeFacts:
     """Return the volume to back up, or raise why there is none. The error is Retryable if there may be one later."""
     request = o.request
-    if request.claim_name is not None and (problem := source_pvc_error(request.claim_name, o.claim, o.claim_volume)):
+    if request.pvc_name is not None and (problem := source_pvc_error(request.pvc_name, o.pvc, o.pvc_volume)):
         raise problem
     if request.snapshot_id is not None and o.given is None:
         raise SourceGone(
@@ -349,7 +349,7 @@ def _require_source(o: BackupObserved) -> VolumeFacts:
     if len(o.source_ids) > 1:
         raise InvalidSpec(
             f'spec.source.volumeName "{o.request.volume_name}" names {len(o.source_ids)} volumes of '
-            f"this project: {format_names(o.source_ids, most=MAX_IDS_IN_MESSAGE)}; set spec.source.volumeID instead",
+            f"this project: {format_names(o.source_ids, maximum=MAX_IDS_IN_MESSAGE)}; set spec.source.volumeID instead",
             reason="VolumeNameAmbiguous",
         )
     if o.source is None:

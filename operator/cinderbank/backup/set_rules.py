@@ -60,20 +60,20 @@ from cinderbank.backup.sets import (
     OnError,
     SetFacts,
     SetMember,
-    SetMemory,
     Sets,
     SetStage,
+    SetState,
     SnapshotProblem,
 )
-from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
-from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, needs_human
+from cinderbank.backup.steps import BackupObserved, BackupRequest, BackupState, CreateVolume
+from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, requires_user
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
 from cinderbank.runs.quota import QUOTA_CACHE_TTL, Allocation, QuotaNeed
 from cinderbank.runs.quota_steps import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, reserve_quota, wait_for_quota
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import age_seconds, ensure_finalizer
-from cinderbank.runs.state import Memory, required
+from cinderbank.runs.state import RunState, required
 from cinderbank.runs.steps import ReconcileContext, Step, Wait
 
 LEADER_TIMEOUT = timedelta(minutes=10)
@@ -94,9 +94,9 @@ class SetContext(ReconcileContext):
 def observe_set(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the facts of the set, unless this member is done with it. A future leader also checks quota and bank."""
     assert isinstance(context, SetContext)
-    state = o.memory.set
+    state = o.state.set
     if state is not None and state.stage is SetStage.DONE and not o.is_ending:
-        problem = snapshot_problem(o.request, o.memory)
+        problem = snapshot_problem(o.request, o.state)
         if problem is None or not problem.fatal:
             return o
     facts = SetFacts(context.sets.members())
@@ -119,7 +119,7 @@ def _check_bank(context: ReconcileContext) -> None:
     try:
         context.try_bank()
     except CinderbankError as error:
-        if isinstance(error, StoreFull) or needs_human(error.reason, retryable=isinstance(error, Retryable)):
+        if isinstance(error, StoreFull) or requires_user(error.reason, retryable=isinstance(error, Retryable)):
             raise
 
 
@@ -135,7 +135,7 @@ def _reserve_set_quota(o: BackupObserved, context: ReconcileContext) -> BackupOb
         )
         for each in members
     ]
-    state = replace(backup_quota_state(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
+    state = replace(backup_quota_state(o.request, o.state, o.now), leads=tuple(each.backup_id for each in members))
     return reserve_quota(o, context, state, needs, may_try=_needs_consistency(o.request))
 
 
@@ -144,7 +144,7 @@ def is_snapshotting(o: BackupObserved) -> bool:
     leader = _find_leader(o)
     if o.request.root_disk_of or leader is None:
         return False
-    if leader.is_stuck and leader.backup_id == o.memory.backup_id and not _may_leader_try_again(o):
+    if leader.is_stuck and leader.backup_id == o.state.backup_id and not _may_leader_try_again(o):
         return False
     return leader.stage is SetStage.SNAPSHOTTING and o.now <= required(leader.set).deadline
 
@@ -152,28 +152,28 @@ def is_snapshotting(o: BackupObserved) -> bool:
 def _may_leader_try_again(o: BackupObserved) -> bool:
     """Return True if a stuck leader may ask Cinder again. A failed attempt keeps it from leading: from the thaw, and
     from timing the wait for itself."""
-    is_due = o.memory.next_try_at is None or o.memory.next_try_at <= o.now
-    return is_due and bool(awaited_in_back_off(o, required(o.memory.set)))
+    is_due = o.state.next_try_at is None or o.state.next_try_at <= o.now
+    return is_due and bool(awaited_in_back_off(o, required(o.state.set)))
 
 
 def _find_leader(o: BackupObserved) -> SetMember | None:
-    leader = None if o.memory.set is None else o.memory.set.leader
+    leader = None if o.state.set is None else o.state.set.leader
     return next((each for each in required(o.set).members if each.leads and each.backup_id == leader), None)
 
 
 def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step]) -> Step | None:
     """Return the next step of a set member, or None if it is ending and may clean up. Raise if it must fail."""
-    state = o.memory.set
+    state = o.state.set
 
     def snapshot() -> Step | None:
-        if o.is_ending or o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
+        if o.is_ending or o.state.snapshot_taken_at is not None or not is_snapshotting(o):
             return None
         step = snapshot_step(o)
         return None if isinstance(step, CreateVolume) else step
 
     if (
         state is not None
-        and state.leader == o.memory.backup_id
+        and state.leader == o.state.backup_id
         and (step := ensure_finalizer(o) or _leader_step(o, state, snapshot))
     ):
         return step
@@ -182,7 +182,7 @@ def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved]
     if state is None or not state.leader:
         return _gather_members(o) or _begin_set(o)
     if state.stage is SetStage.DONE:
-        problem = required(snapshot_problem(o.request, o.memory))
+        problem = required(snapshot_problem(o.request, o.state))
         raise ResourceFailed(problem.message, reason=problem.reason)
     return ensure_finalizer(o) or _follower_step(o, state, snapshot)
 
@@ -190,9 +190,9 @@ def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved]
 def _gather_members(o: BackupObserved) -> Step | None:
     """Return the step that follows a leader or waits for other members. Return None if this member is to lead now."""
     for each in required(o.set).members:
-        if each.set is not None and o.memory.backup_id in each.set.members:
+        if each.set is not None and o.state.backup_id in each.set.members:
             # That member has become the leader, and has counted this one in.
-            return MoveOn(SetMemory(SetStage.FOLLOWING, each.set.deadline, each.backup_id))
+            return MoveOn(SetState(SetStage.FOLLOWING, each.set.deadline, each.backup_id))
     candidates = _leaderless_members(o)
     if _expects_more_members(o, candidates):
         size = required(o.request.set).size
@@ -204,7 +204,7 @@ def _gather_members(o: BackupObserved) -> Step | None:
 
 def _expects_more_members(o: BackupObserved, candidates: Sequence[SetMember]) -> bool:
     """Return True while it is worth waiting for a member. One has a backup ID once it has found its volume."""
-    waited = o.now - required(o.memory.started_at)
+    waited = o.now - required(o.state.started_at)
     not_begun = [each for each in candidates if not each.backup_id]
     if any(each.is_active for each in not_begun) and waited < o.request.timeouts.snapshot:
         return True  # it is only slow
@@ -249,7 +249,7 @@ def _begin_set(o: BackupObserved) -> Step:
     shortage = o.shortage
     limit = o.request.timeouts.snapshot
     members = [each for each in _leaderless_members(o) if each.backup_id]
-    state = SetMemory(SetStage.FREEZING, o.now, required(o.memory.backup_id), tuple(each.backup_id for each in members))
+    state = SetState(SetStage.FREEZING, o.now, required(o.state.backup_id), tuple(each.backup_id for each in members))
     if shortage is None:
         return TakeLead(state) if awaited_in_back_off(o, state) else FindPods(state)
     is_strict = _needs_consistency(o.request)
@@ -264,17 +264,17 @@ def _begin_set(o: BackupObserved) -> Step:
         return GiveUpSet(
             replace(state, stage=SetStage.DONE, problem=SnapshotProblem("SetExceedsQuota", message, is_strict))
         )
-    if o.memory.set is None:
-        return MoveOn(SetMemory(SetStage.WAITING_FOR_QUOTA, o.now + limit))
+    if o.state.set is None:
+        return MoveOn(SetState(SetStage.WAITING_FOR_QUOTA, o.now + limit))
     if not shortage.passes and not is_strict:
         return Wait(wait_seconds + 1, WAITING_FOR_QUOTA, shortage.message)
     return required(wait_for_quota(o, f"without it all backups of the set fail after spec.timeouts.snapshot ({limit})"))
 
 
-def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step | None:
+def _leader_step(o: BackupObserved, state: SetState, snapshot: Callable[[], Step | None]) -> Step | None:
     members = [each for each in required(o.set).members if each.backup_id in state.members]
     members = [each for each in members if each.leader in ("", state.leader)]
-    has_own = o.memory.snapshot_taken_at is not None  # may be newer than the status that `members` shows
+    has_own = o.state.snapshot_taken_at is not None  # may be newer than the status that `members` shows
     members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
     is_late = o.now > state.deadline
     is_unwanted = o.is_bank_read_only or all(each.is_ending for each in members)
@@ -288,11 +288,11 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
                 return StopWaitingForThaw()
             return Thaw.of(state)
         case SetStage.WAITING_FOR_RUN:
-            if intents.find(o.memory, YIELDING):
+            if intents.find(o.state, YIELDING):
                 return _step_after_yield(o, state)
             may_wait = not (is_late or o.is_ending or required(o.set).is_quota_wanted)
             if required(o.set).run_is_snapshotting and may_wait:
-                seconds = poll_seconds((o.now - required(o.memory.started_at)).total_seconds())
+                seconds = poll_seconds((o.now - required(o.state.started_at)).total_seconds())
                 return _set_wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
             return MoveOn(replace(state, stage=SetStage.DONE, deadline=o.now))
     is_needed = any(each.is_active and each.stage is not SetStage.DONE for each in members)
@@ -301,8 +301,8 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
     return None
 
 
-def _freezing_step(o: BackupObserved, state: SetMemory) -> Step:
-    if not has_set_reservation(o.memory):
+def _freezing_step(o: BackupObserved, state: SetState) -> Step:
+    if not has_set_reservation(o.state):
         return QueueAgain()  # the leader was blocked before it froze anything, and others may have taken the quota
     if has_delayed_others(o, MAX_FREEZE_DELAY):
         return Yield()
@@ -312,7 +312,7 @@ def _freezing_step(o: BackupObserved, state: SetMemory) -> Step:
 
 
 def _snapshotting_step(
-    o: BackupObserved, state: SetMemory, members: Sequence[SetMember], snapshot: Callable[[], Step | None]
+    o: BackupObserved, state: SetState, members: Sequence[SetMember], snapshot: Callable[[], Step | None]
 ) -> Step:
     """Take the leader's snapshot, and wait for the others until the deadline. The application may be frozen."""
     awaited = [each.name for each in members if each.needs_snapshot and not each.is_stuck]
@@ -333,7 +333,7 @@ def _snapshotting_step(
     return EndSnapshots.of(replace(state, taken=taken, together=len(taken) >= expected_count))
 
 
-def _step_after_yield(o: BackupObserved, state: SetMemory) -> Step:
+def _step_after_yield(o: BackupObserved, state: SetState) -> Step:
     if state.problem is None:
         return QueueAgain()
     # The application may still be frozen. A set that waited in the queue would not show that.
@@ -341,13 +341,13 @@ def _step_after_yield(o: BackupObserved, state: SetMemory) -> Step:
     return MoveOn(replace(state, stage=SetStage.DONE, deadline=o.now, problem=problem))
 
 
-def _follower_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
+def _follower_step(o: BackupObserved, state: SetState, snapshot: Callable[[], Step | None]) -> Step:
     if _has_stopped_leading(o, state.leader):
-        return MoveOn(SetMemory(SetStage.WAITING_FOR_QUOTA, o.now + o.request.timeouts.snapshot))
+        return MoveOn(SetState(SetStage.WAITING_FOR_QUOTA, o.now + o.request.timeouts.snapshot))
     leader = _find_leader(o)
     shared = None if leader is None else leader.set
     if shared is not None and shared.stage is SetStage.DONE:
-        taken = tuple(each for each in shared.taken if each == o.memory.backup_id)
+        taken = tuple(each for each in shared.taken if each == o.state.backup_id)
         is_leaders_own = shared.problem is not None and shared.problem.reason == TOO_LATE
         problem = None if is_leaders_own else shared.problem
         return MoveOn(replace(state, stage=SetStage.DONE, taken=taken, together=shared.together, problem=problem))
@@ -388,37 +388,37 @@ def _needs_consistency(request: BackupRequest) -> bool:
 class MoveOn(Step):
     """Record the next stage of the set. At stage Done, report any problem in an Event."""
 
-    state: SetMemory
+    state: SetState
 
-    def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
-        memory = replace(memory, set=self.state)
+    def perform(self, o: BackupObserved, context: SetContext, state: BackupState) -> BackupState:
+        state = replace(state, set=self.state)
         if self.state.stage is SetStage.FOLLOWING:
             # Its leader has just passed the checks of quota and bank at which this member may have failed.
-            memory = replace(memory, failures=0, next_try_at=None)
-        if self.state.stage is SetStage.DONE and (problem := snapshot_problem(o.request, memory)):
+            state = replace(state, failures=0, next_try_at=None)
+        if self.state.stage is SetStage.DONE and (problem := snapshot_problem(o.request, state)):
             if problem.reason == TOO_LATE and self.state.problem is None:
                 # Record the cause now, because the errors of later steps replace the last one.
-                memory = replace(memory, set=replace(self.state, problem=problem))
+                state = replace(state, set=replace(self.state, problem=problem))
             context.records.event(problem.reason, problem.message, warning=True)
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
 class GiveUpSet(MoveOn):
     """End a set that exceeds the quota. Reset the quota timeout, because the leader's own backup may still fit."""
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
-        return intents.drop(memory, TOO_SMALL_SINCE)
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
+        return intents.drop(state, TOO_SMALL_SINCE)
 
 
-def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
+def set_conditions(request: BackupRequest, run_state: BackupState) -> tuple[Condition, ...]:
     """Return the condition Together for a backup with spec.set, and Consistent for one with hooks."""
     set_request = required(request.set)
-    state = memory.set
+    state = run_state.set
     if state is None or state.stage is not SetStage.DONE:
         together = consistent = Condition("", "Unknown", "Pending", "the snapshots of the set are not complete")
     else:
-        problem = snapshot_problem(request, memory)
+        problem = snapshot_problem(request, run_state)
         consistent = Condition("", "True", "HooksHeld", "the snapshot was taken between `before` and `after`")
         together = Condition("", "False", "SetIncomplete", "another member of the set was missing, failed or too late")
         if problem is not None:
@@ -439,28 +439,28 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
     return tuple(replace(condition, type=name) for name, condition, applies in wanted if applies)
 
 
-def snapshot_problem(request: BackupRequest, memory: BackupMemory) -> SnapshotProblem | None:
+def snapshot_problem(request: BackupRequest, run_state: BackupState) -> SnapshotProblem | None:
     """Return why this member's snapshot was not taken as requested, or None. Call it only at stage Done."""
     if request.root_disk_of:
         return None
-    state = required(memory.set)
-    if memory.backup_id in state.taken:
+    state = required(run_state.set)
+    if run_state.backup_id in state.taken:
         return state.problem
     # This snapshot was not in time. A problem of the set explains that best, unless it would hide that this is fatal.
     has_cause = state.problem is not None and state.problem.reason != WRITES_NOT_HELD
     if has_cause and (required(state.problem).fatal or not _needs_consistency(request)):
         return state.problem
-    return SnapshotProblem(TOO_LATE, _explain_late_snapshot(request, memory), _needs_consistency(request))
+    return SnapshotProblem(TOO_LATE, _explain_late_snapshot(request, run_state), _needs_consistency(request))
 
 
-def _explain_late_snapshot(request: BackupRequest, memory: BackupMemory) -> str:
-    error = memory.last_error
+def _explain_late_snapshot(request: BackupRequest, state: BackupState) -> str:
+    error = state.last_error
     # A retry that is due no longer counts as a failure, and neither does one that has never reached Cinder.
-    snapshot = intents.find(memory, intents.SNAPSHOT)
+    snapshot = intents.find(state, intents.SNAPSHOT)
     was_accepted = snapshot is not None and bool(snapshot.resource_id)
-    if intents.find(memory, intents.BUSY):
+    if intents.find(state, intents.BUSY):
         return "the set went on without this snapshot, because Cinder takes none while the volume is busy"
-    if error is not None and (memory.failures or not was_accepted):
+    if error is not None and (state.failures or not was_accepted):
         return f"the set went on while this backup waited to retry after the error {error.reason}: {error.message}"
     limit = snapshot_limit(request)
     setting = "spec.timeouts.snapshot" if limit == request.timeouts.snapshot else "80 % of a hook's maxFreeze"

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from cinderbank.backup.freeze_hooks import begin_thaw
-from cinderbank.backup.sets import REQUEUED, YIELDING, SetMemory, SetStage
-from cinderbank.backup.steps import BackupMemory, BackupObserved
+from cinderbank.backup.sets import REQUEUED, YIELDING, SetStage, SetState
+from cinderbank.backup.steps import BackupObserved, BackupState
 from cinderbank.runs import intents
 from cinderbank.runs.quota_steps import WAITING_FOR_QUOTA
 from cinderbank.runs.rules import age_seconds
@@ -33,9 +33,9 @@ WANTED_SINCE = "quota-wanted"
 def with_wanted_since(o: BackupObserved) -> BackupObserved:
     """Start the leader's timer when another team waits. Only the end of the stage resets it, because a restarted
     operator knows of no waiting run at first."""
-    waits_for_hooks = required(o.memory.set).stage in (SetStage.FREEZING, SetStage.THAWING)
-    was_wanted = required(o.set).is_quota_wanted or intents.find(o.memory, WANTED_SINCE) is not None
-    return replace(o, memory=intents.track_since(o.memory, WANTED_SINCE, o.now, holds=waits_for_hooks and was_wanted))
+    waits_for_hooks = required(o.state.set).stage in (SetStage.FREEZING, SetStage.THAWING)
+    was_wanted = required(o.set).is_quota_wanted or intents.find(o.state, WANTED_SINCE) is not None
+    return replace(o, state=intents.track_since(o.state, WANTED_SINCE, o.now, holds=waits_for_hooks and was_wanted))
 
 
 def has_delayed_others(o: BackupObserved, limit: timedelta) -> bool:
@@ -48,13 +48,13 @@ class Yield(Step):
 
     intent = YIELDING
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         message = (
             f"the hooks have delayed the snapshots for {_minutes(MAX_FREEZE_DELAY)} while another namespace waits for"
             " the same quota. The set is thawed, and queues again"
         )
         context.records.event(WAITING_FOR_QUOTA, message, warning=True)
-        return replace(memory, set=begin_thaw(o, replace(required(memory.set), problem=None)))
+        return replace(state, set=begin_thaw(o, replace(required(state.set), problem=None)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,22 +63,22 @@ class QueueAgain(Step):
 
     intent = REQUEUED
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        memory = intents.drop(intents.drop(memory, YIELDING), WANTED_SINCE)
-        return replace(memory, set=SetMemory(SetStage.WAITING_FOR_QUOTA, o.now + o.request.timeouts.snapshot))
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        state = intents.drop(intents.drop(state, YIELDING), WANTED_SINCE)
+        return replace(state, set=SetState(SetStage.WAITING_FOR_QUOTA, o.now + o.request.timeouts.snapshot))
 
 
 @dataclass(frozen=True, slots=True)
 class StopWaitingForThaw(Step):
     """Let the deadline of the thaw pass. Every container still runs its `after`."""
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         message = (
             f"`after` has run for {_minutes(MAX_THAW_DELAY)} while another namespace waits for the quota of the"
             " snapshots, so the set does not wait for its timeout"
         )
         context.records.event("HookTimeout", message, warning=True)
-        return replace(memory, set=replace(required(memory.set), deadline=o.now))
+        return replace(state, set=replace(required(state.set), deadline=o.now))
 
 
 def _minutes(duration: timedelta) -> str:

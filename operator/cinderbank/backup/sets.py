@@ -86,7 +86,7 @@ class SnapshotProblem:
 
 
 @dataclass(frozen=True, slots=True)
-class SetMemory:
+class SetState:
     """status.set. `SetStatus` in api/volume_backup.py describes the fields."""
 
     stage: SetStage
@@ -107,7 +107,7 @@ class SetMemory:
         return self.stage is SetStage.FREEZING and not self.targets and not self.hooks_done
 
 
-def member_tags(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
+def member_tags(request: SetRequest, state: SetState, backup_id: str) -> dict[str, str]:
     """Return the tags that record a member's set, and whether its snapshot was taken together and is consistent."""
     is_complete = not request.partial
     tags = {SET_TAG: request.name, TOGETHER_TAG: str(is_complete and state.together).lower()} if request.name else {}
@@ -130,7 +130,7 @@ class SetMember:
     is_finished: bool = False
     is_stuck: bool = False
     """True if it has an error that is unlikely to clear soon."""
-    set: SetMemory | None = None
+    set: SetState | None = None
     volume_type: str = ""
     needs_volume: bool = True
     """False if its transport reads the snapshot without a temporary volume."""

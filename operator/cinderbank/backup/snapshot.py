@@ -67,7 +67,7 @@ def clone_snapshot(o: BackupObserved) -> Step:
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
     create = CreateVolume(snapshot)
     if o.request.root_disk_of:
-        create = CreateVolumeFromImage(snapshot, volume_type=required(o.memory.source).volume_type or None)
+        create = CreateVolumeFromImage(snapshot, volume_type=required(o.state.source).volume_type or None)
     return wait_before_retry(o, intents.VOLUME, error) or wait_for_flattening(o) or create
 
 
@@ -87,7 +87,7 @@ def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
         message = f"{detail}, so its data is not reliable; use a snapshot that is available"
         raise ResourceFailed(message, reason="SnapshotInError")
     if snapshot.status in ("error", "error_deleting"):
-        if o.memory.snapshot_taken_at is not None:
+        if o.state.snapshot_taken_at is not None:
             raise _snapshot_lost_error(o)
         error = cinder_failure(o, detail, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
         if snapshot.status == "error_deleting":
@@ -102,10 +102,10 @@ def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
 
 def _snapshot_source(o: BackupObserved) -> Step:
     """Return the step that takes the missing snapshot, or a wait before it. Raise if none can or may be taken."""
-    if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
+    if o.state.snapshot_taken_at is not None or o.request.snapshot_id is not None:
         raise _snapshot_lost_error(o)
     # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
-    if (o.set is None or intents.has_lost(o.memory)) and (wait := wait_for_create(o, intents.SNAPSHOT)):
+    if (o.set is None or intents.has_lost(o.state)) and (wait := wait_for_create(o, intents.SNAPSHOT)):
         return wait
     error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
     if retry_wait := wait_before_retry(o, intents.SNAPSHOT, error):
@@ -151,7 +151,7 @@ def wait_while_busy(o: BackupObserved, volume: VolumeFacts) -> Step:
 
 
 def source_not_found_error(o: BackupObserved) -> SourceGone:
-    if (source := o.memory.source) is not None:
+    if (source := o.state.source) is not None:
         return SourceGone(
             f'volume {source.id} ("{source.name}") existed when this backup began, and was deleted or moved to another '
             "project before its snapshot was taken. Its earlier backups can still be restored",
@@ -162,10 +162,10 @@ def source_not_found_error(o: BackupObserved) -> SourceGone:
         field, value = ("volumeID", o.request.volume_id)
     if o.given is not None:
         field, value = "snapshotID", f"{o.given.id} (of volume {o.given.volume_id})"
-    if o.request.claim_name is not None and o.claim_volume is not None:
+    if o.request.pvc_name is not None and o.pvc_volume is not None:
         return SourceGone(
-            f'PersistentVolumeClaim "{o.request.claim_name}" has the volume '
-            f"{o.claim_volume.volume_handle}, and the project of the cloud credentials has no such "
+            f'PersistentVolumeClaim "{o.request.pvc_name}" has the volume '
+            f"{o.pvc_volume.volume_handle}, and the project of the cloud credentials has no such "
             "volume; check that the credentials are those of the Cinder CSI driver's project",
             reason="VolumeNotFound",
         )
@@ -177,7 +177,7 @@ def source_not_found_error(o: BackupObserved) -> SourceGone:
 
 
 def _snapshot_lost_error(o: BackupObserved) -> SourceGone:
-    taken_at, snapshot_id = o.memory.snapshot_taken_at, o.request.snapshot_id
+    taken_at, snapshot_id = o.state.snapshot_taken_at, o.request.snapshot_id
     subject = (
         f"snapshot {snapshot_id} of spec.source.snapshotID"
         if snapshot_id

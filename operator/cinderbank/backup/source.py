@@ -38,7 +38,7 @@ NOT_DESCRIBED = "SourceNotDescribed"
 
 @dataclass(frozen=True, slots=True)
 class SourceDetails:
-    claim: PvcVolume | None = None
+    pvc: PvcVolume | None = None
     """The PVC, if it is in the backup's own namespace."""
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
@@ -50,13 +50,13 @@ class SourceDetails:
 _UNBOUND = SourceDetails(tags={lineage.UNBOUND_TAG: "true"})
 
 
-def describe_pvc(claim: PvcFacts, volume: PersistentVolumeFacts) -> SourceDetails:
-    found = to_pvc_volume(claim, volume)
+def describe_pvc(pvc: PvcFacts, volume: PersistentVolumeFacts) -> SourceDetails:
+    found = to_pvc_volume(pvc, volume)
     if found.metadata is None or not found.metadata.left_out:
-        return _pvc_details(found, claim)
+        return _pvc_details(found, pvc)
     keys = ", ".join(found.metadata.left_out)
     return _pvc_details(
-        found, claim, gap=f'labels or annotations of PVC "{claim.name}" are too large to be backed up: {keys}'
+        found, pvc, gap=f'labels or annotations of PVC "{pvc.name}" are too large to be backed up: {keys}'
     )
 
 
@@ -70,9 +70,9 @@ def describe_source(
     volume: VolumeFacts, identity: RunIdentity, context: ReconcileContext, *, with_server: bool
 ) -> SourceDetails:
     """Return the volume's PVC or, `with_server`, its server. Kubernetes errors other than Forbidden propagate."""
-    found = _find_pvc_details(volume, identity.namespace, context.claims)
+    found = _find_pvc_details(volume, identity.namespace, context.pvcs)
     # The server of a PVC is whichever node runs its Pod today.
-    has_pvc = found.claim is not None or lineage.source_pvc(found.tags, volume.metadata) is not None
+    has_pvc = found.pvc is not None or lineage.source_pvc(found.tags, volume.metadata) is not None
     if has_pvc or not with_server or not volume.server_ids or context.nova is None:
         return found
     server_id = volume.server_ids[0]
@@ -96,7 +96,7 @@ def _find_pvc_details(volume: VolumeFacts, namespace: str, pvcs: Pvcs | None) ->
     try:
         if pvc_key is not None and pvc_key[0] == namespace and is_object_name(pvc_key[1]):
             return _describe_local_pvc(volume, pvc_key[1], pvcs)
-        if pair := pvcs.find_claim_of(volume.id):
+        if pair := pvcs.find_pvc_of(volume.id):
             return describe_pvc(*pair)
         return SourceDetails() if pvc_key is None else _describe_foreign_pvc(volume, pvc_key, pvcs)
     except Forbidden as error:
@@ -105,12 +105,12 @@ def _find_pvc_details(volume: VolumeFacts, namespace: str, pvcs: Pvcs | None) ->
 
 def _describe_local_pvc(volume: VolumeFacts, name: str, pvcs: Pvcs) -> SourceDetails:
     """Describe the volume's PVC in this namespace. `name` is a hint from its metadata, and may be stale or copied."""
-    pvc = pvcs.find_claim(name)
+    pvc = pvcs.find_pvc(name)
     try:
         pv = pvcs.find_persistent_volume(pvc.volume_name) if pvc and pvc.volume_name else None
         if pvc is not None and pv is not None and has_volume(pvc, pv, volume.id):
             return describe_pvc(pvc, pv)
-        pair = pvcs.find_claim_of(volume.id)
+        pair = pvcs.find_pvc_of(volume.id)
     except Forbidden as error:
         created_for = volume.metadata.get(lineage.CSI_PERSISTENT_VOLUME, volume.name)
         if pvc is None or pvc.phase != "Bound" or pvc.volume_name != created_for:
@@ -129,7 +129,7 @@ def _describe_foreign_pvc(volume: VolumeFacts, pvc_key: tuple[str, str], pvcs: P
     found = pvcs.find_persistent_volume(name) if is_object_name(name) else None
     if found is None or found.driver != CSI_DRIVER:
         return SourceDetails()  # the volume may belong to another cluster
-    if (found.volume_handle, found.phase, found.claim_namespace, found.claim_name) != (volume.id, "Bound", *pvc_key):
+    if (found.volume_handle, found.phase, found.pvc_namespace, found.pvc_name) != (volume.id, "Bound", *pvc_key):
         return _UNBOUND
     file_system = allowed_file_system(found.fs_type)
     pvc = PvcVolume(pvc_key[1], name, found.storage_class, found.access_modes, found.volume_mode, file_system)

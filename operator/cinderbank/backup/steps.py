@@ -8,7 +8,7 @@ from enum import StrEnum
 from functools import partial
 from typing import Any, Literal
 
-from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, member_tags
+from cinderbank.backup.sets import SetFacts, SetRequest, SetState, member_tags
 from cinderbank.backup.source import NOT_DESCRIBED, SourceDetails
 from cinderbank.errors import CinderbankError, OverQuota
 from cinderbank.facts import (
@@ -39,7 +39,7 @@ from cinderbank.ports.jobs import BackupTransfer, ExtendedDisk
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import should_give_up
 from cinderbank.runs.pvc.interface import PersistentVolumeFacts, PvcFacts, PvcVolume, pvc_to_tags
-from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.state import Request, RunObserved, RunState, TransportChoice, required
 from cinderbank.runs.steps import ChooseTransport, Effect, ReconcileContext, Step
 from cinderbank.runs.transport.traits import traits_of
 from cinderbank.runs.volume_properties import NOT_BACKED_UP, describe_omissions, trim_properties
@@ -79,7 +79,7 @@ class AdoptionRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupRequest(Request):
-    """The validated VolumeBackup spec, with exactly one of `volume_id`, `volume_name`, `claim_name`, `snapshot_id`."""
+    """The validated VolumeBackup spec, with exactly one of `volume_id`, `volume_name`, `pvc_name`, `snapshot_id`."""
 
     volume_id: VolumeId | None
     volume_name: str | None
@@ -90,7 +90,7 @@ class BackupRequest(Request):
     incremental: Incremental = Incremental.AUTO
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
-    claim_name: str | None = None
+    pvc_name: str | None = None
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     snapshot_id: SnapshotId | None = None
     """Id of an existing snapshot that does not belong to cinderbank."""
@@ -106,16 +106,16 @@ class BackupRequest(Request):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BackupMemory(Memory):
+class BackupState(RunState):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
     locked_until: datetime | None = None
     """The end of the Object Lock retention, according to the commit record."""
-    set: SetMemory | None = None
+    set: SetState | None = None
     loss: BackupLoss | None = None
     """Set by the adoption of a damaged backup, and kept current by `controllers.bank.lost_backups`."""
     source_tags: Mapping[str, str] | None = None
-    """The tags that `backup.source` has found. It also supplies `server_description` and `claim` (the PVC)."""
+    """The tags that `backup.source` has found. It also supplies `server_description` and `pvc` (the PVC)."""
     server_description: str | None = None
     adopted: bool | None = None
     ignores_delete: bool | None = None
@@ -137,14 +137,14 @@ class SourceParent:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupObserved(RunObserved):
     request: BackupRequest
-    memory: BackupMemory
+    state: BackupState
     source: VolumeFacts | None = None
     """The source volume. Observed only until the snapshot exists."""
     source_ids: tuple[VolumeId, ...] = ()
     """Ids of all volumes with the name `volume_name`."""
-    claim: PvcFacts | None = None
-    """The PersistentVolumeClaim `claim_name`. Observed only until a volume is pinned."""
-    claim_volume: PersistentVolumeFacts | None = None
+    pvc: PvcFacts | None = None
+    """The PersistentVolumeClaim `pvc_name`. Observed only until a volume is pinned."""
+    pvc_volume: PersistentVolumeFacts | None = None
     keeps_secrets: bool = False
     """True if the bank encrypts its data. Observed only for an encrypted volume."""
     given: SnapshotFacts | None = None
@@ -178,14 +178,14 @@ class PinSource(Step):
     """Record the ID, site and start time of the new backup, its source volume as it is now, and its PVC or server."""
 
     source: VolumeFacts
-    claim: PvcVolume | None = None
+    pvc: PvcVolume | None = None
     choice: TransportChoice | None = None
     """Ceph is chosen this early, so that no quota is reserved for a temporary volume."""
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         if self.choice is not None:
-            memory = ChooseTransport(self.choice).perform(o, context, memory)
-        backup_id = memory.backup_id or context.identities.mint_backup_id()
+            state = ChooseTransport(self.choice).perform(o, context, state)
+        backup_id = state.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
         image_tags = {ROOT_IMAGE_TAG: o.server.image_id} if o.server is not None and o.server.image_id else {}
@@ -193,12 +193,12 @@ class PinSource(Step):
         if omitted:
             context.records.event(NOT_BACKED_UP, describe_omissions(omitted), warning=True)
         return replace(
-            memory,
+            state,
             backup_id=backup_id,
             site=context.site,
             started_at=o.now,
             source=source,
-            claim=self.claim,
+            pvc=self.pvc,
             source_tags={**o.subject.tags, **image_tags, **omitted} or None,
             # When an existing snapshot was taken, the server may have had other volumes.
             server_description=None if o.request.snapshot_id else o.subject.server,
@@ -212,18 +212,18 @@ class OpenSession(Effect):
     ends_when_gone = True
     incremental: bool
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        site, backup_id = required(memory.site), required(memory.backup_id)
-        volume_id = required(memory.source).id
-        find_kinship = partial(_find_kinship, o, context, memory)
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        site, backup_id = required(state.site), required(state.backup_id)
+        volume_id = required(state.source).id
+        find_kinship = partial(_find_kinship, o, context, state)
         context.bank.open_session(site, backup_id, volume_id, incremental=self.incremental, find_kinship=find_kinship)
-        return intents.mark_done(memory, self.intent)
+        return intents.mark_done(state, self.intent)
 
 
-def _find_kinship(o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> Kinship:
-    source = required(memory.source)
-    pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)
-    tags = {**(memory.source_tags or {}), **pvc_tags, **o.request.maker_tags}
+def _find_kinship(o: BackupObserved, context: ReconcileContext, state: BackupState) -> Kinship:
+    source = required(state.source)
+    pvc_tags = {} if state.pvc is None else pvc_to_tags(state.pvc, o.identity.namespace)
+    tags = {**(state.source_tags or {}), **pvc_tags, **o.request.maker_tags}
     kinship = Kinship.of(source.id, tags, source.metadata, source.image_metadata)
     if o.request.root_disk_of:
         return kinship
@@ -255,14 +255,14 @@ class CreateSnapshot(Effect):
     def send(self, cinder: Cinder, **labels: Any) -> SnapshotFacts:
         return cinder.create_snapshot(self.volume_id, **self.labels, **labels)
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        backup_id = required(memory.backup_id)
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        backup_id = required(state.backup_id)
         fields = _ownership_fields(o, backup_id)
-        if traits_of(memory.transport).opens_storage and not required(o.source).encrypted:  # it may have been retyped
+        if traits_of(state.transport).opens_storage and not required(o.source).encrypted:  # it may have been retyped
             fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
-        with _add_quota_advice(o.request, memory):
+        with _add_quota_advice(o.request, state):
             created = self.send(context.cinder, name=intents.snapshot_name(backup_id), **fields)
-        return intents.record_id(memory, self.intent, created.id)
+        return intents.record_id(state, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,11 +276,11 @@ class CreateVolume(Effect):
     def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
         return cinder.create_volume_from_snapshot(self.snapshot, **self.labels, **labels)
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        backup_id = required(memory.backup_id)
-        with _add_quota_advice(o.request, memory):
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        backup_id = required(state.backup_id)
+        with _add_quota_advice(o.request, state):
             created = self.send(context.cinder, name=intents.volume_name(backup_id), **_ownership_fields(o, backup_id))
-        return intents.record_id(memory, self.intent, created.id)
+        return intents.record_id(state, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -290,51 +290,50 @@ class StartTransfer(Effect):
     image: ImageFacts | Device | RbdVolume
     extended: ExtendedDisk | None = None
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        pvc_tags = {} if state.pvc is None else pvc_to_tags(state.pvc, o.identity.namespace)
         set_tags = (
-            {}
-            if o.request.set is None
-            else member_tags(o.request.set, required(memory.set), required(memory.backup_id))
+            {} if o.request.set is None else member_tags(o.request.set, required(state.set), required(state.backup_id))
         )
         if o.request.root_disk_of and TOGETHER_TAG in set_tags:
             set_tags[TOGETHER_TAG] = "false"
         is_manual_set = SET_SIZE_TAG in o.request.maker_tags and RUN_TAG not in o.request.maker_tags
-        if is_manual_set and memory.set and memory.set.together:
-            set_tags[SET_LEADER_TAG] = memory.set.leader
+        if is_manual_set and state.set and state.set.together:
+            set_tags[SET_LEADER_TAG] = state.set.leader
         user_tags = {name: value for name, value in o.request.tags.items() if name not in CREATOR_TAGS}
         context.transfers.start(
             BackupTransfer(
-                site=required(memory.site),
-                backup_id=required(memory.backup_id),
-                attempt=memory.transfer_attempt,
+                site=required(state.site),
+                backup_id=required(state.backup_id),
+                attempt=state.transfer_attempt,
                 image=self.image,
-                size_bytes=required(memory.size_bytes),
-                source=required(memory.source),
+                size_bytes=required(state.size_bytes),
+                source=required(state.source),
                 backup_name=o.request.backup_name,
                 description=o.request.description,
-                snapshot_at=required(memory.snapshot_taken_at),
-                tags={**user_tags, **(memory.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
-                server=o.request.server or memory.server_description,
+                snapshot_at=required(state.snapshot_taken_at),
+                tags={**user_tags, **(state.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
+                server=o.request.server or state.server_description,
                 extended=self.extended,
                 no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
-class Seal(Effect):
+class Commit(Effect):
     """Write the commit record. From then on the backup exists."""
 
+    logged_as = "Seal"
     intent = intents.COMMIT
     durable = True
     ends_when_gone = True
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        site, backup_id = required(memory.site), required(memory.backup_id)
-        digest = context.bank.seal(site, backup_id, required(memory.source).id)
-        return intents.mark_done(replace(memory, manifest_digest=digest), self.intent)
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        site, backup_id = required(state.site), required(state.backup_id)
+        digest = context.bank.commit(site, backup_id, required(state.source).id)
+        return intents.mark_done(replace(state, manifest_digest=digest), self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -345,28 +344,28 @@ class DiscardSession(Effect):
     is_optional: bool = False
     """True if the session may be left to garbage collection when the bank refuses or keeps failing."""
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         try:
-            finished = context.bank.discard(required(memory.site), required(memory.backup_id))
+            finished = context.bank.discard(required(state.site), required(state.backup_id))
         except CinderbankError as error:
-            if not (self.is_optional and should_give_up(error, memory)):
+            if not (self.is_optional and should_give_up(error, state)):
                 raise
-            if intents.is_done(memory, intents.SESSION):
+            if intents.is_done(state, intents.SESSION):
                 message = (
                     f"the unfinished session stays in the bank until garbage collection deletes it: {error.message}"
                 )
                 context.records.event(error.reason, message, warning=True)
             finished = True
-        return intents.mark_done(memory, self.intent) if finished else memory
+        return intents.mark_done(state, self.intent) if finished else state
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteFromBank(Effect):
     intent = intents.DELETE_BACKUP
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        finished = context.bank.delete(required(memory.site), required(memory.backup_id))
-        return intents.mark_done(memory, self.intent) if finished else memory
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
+        finished = context.bank.delete(required(state.site), required(state.backup_id))
+        return intents.mark_done(state, self.intent) if finished else state
 
 
 def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
@@ -378,16 +377,16 @@ def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
 
 
 @contextmanager
-def _add_quota_advice(request: BackupRequest, memory: BackupMemory) -> Iterator[None]:
+def _add_quota_advice(request: BackupRequest, state: BackupState) -> Iterator[None]:
     try:
         yield
     except OverQuota as error:
-        needs_volume = not traits_of(memory.transport).opens_storage
+        needs_volume = not traits_of(state.transport).opens_storage
         needed = "1 more volume, 1 more snapshot and 2 times" if needs_volume else "1 more snapshot and"
         if request.root_disk_of:
             needed = "1 more volume and"
         error.message += (
             f". While it runs, a backup needs quota for {needed}"
-            f" {required(memory.source).size_gib} GiB in the project. Free some or ask for more"
+            f" {required(state.source).size_gib} GiB in the project. Free some or ask for more"
         )
         raise

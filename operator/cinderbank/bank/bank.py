@@ -435,7 +435,7 @@ class StoredBank:
 
         commit.open_session(self.store, site, backup_id, volume_id, choose)
 
-    def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
+    def commit(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         self._require_writable_site(site)
         return commit.commit_backup(
             self.store, layout.CommitKey(site, backup_id, volume_id), self.keys, self.lock, self.now
@@ -517,7 +517,7 @@ class StoredBank:
 
         return BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
 
-    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+    def doubt_about(self, pvc: tuple[str, str], bank_id: str) -> str:
         if self.at is not None:
             return f"{self.store.where()} does not show newer backups"
         if (found := self.open().bank_id) != bank_id:
@@ -528,7 +528,7 @@ class StoredBank:
             return self._search_cache.point(key) or read_point(store, keys, key)[0]
 
         self._search_cache.drop_old()
-        doubt = AbsenceProof(store, claim, read, self.now()).doubt()
+        doubt = AbsenceProof(store, pvc, read, self.now()).doubt()
         # A bucket that was emptied since the bank was opened lists nothing, too.
         if not doubt and ((header := find_header(self.store)) is None or header.bank_id != bank_id):
             return f"{self.store.where()} does not hold bank {bank_id} any more"

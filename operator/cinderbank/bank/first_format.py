@@ -71,7 +71,7 @@ class SingleCopies:
 def has_legacy_tombstone(store: ObjectStore, known: BankInventory, session: SessionRef) -> bool:
     """Return True when version 0.1.0 wrote the tombstone of this session. Sends a GET only if one was listed."""
     with suppress(DataCorrupt):
-        tombstone = state.read_tombstone(store, *session) if session in known.tombs else None
+        tombstone = state.read_tombstone(store, *session) if session in known.tombstones else None
         return tombstone is not None and tombstone.cause is None
     return False
 
@@ -79,7 +79,11 @@ def has_legacy_tombstone(store: ObjectStore, known: BankInventory, session: Sess
 def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
     """Yield the second copies of backups that version 0.1.0 has deleted; they need no deletion record. That version
     ignores them and deletes the tombstone after 30 days, which would bring the backup back."""
-    keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
+    keys = sorted(
+        key
+        for key in (known.commit_records.keys() | known.parts.keys()) - known.voided
+        if key.session in known.tombstones
+    )
     for key in compress(keys, map_parallel(lambda key: has_legacy_tombstone(store, known, key.session), keys)):
         yield from (row.key for row in store.list_keys(layout.second_copy(layout.commit_record(*key))))
         if key.backup_id not in known.pinned(known.family_of(key)):
@@ -90,13 +94,13 @@ def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
 def take_over_proofs(store: ObjectStore, known: BankInventory, now: datetime) -> Iterator[str]:
     """Write a damage report for each proof that a drill got other bytes than its backup has. Yields the proofs that may
     then be deleted: these, and those of deleted backups. Sends one LIST for each site. Idempotent."""
-    committed = {key.session: key for key in known.seals}
+    committed = {key.session: key for key in known.commit_records}
     for site in state.list_sites(store):
         for row in store.list_keys(layout.folder(site, "proofs")):
             if (proof := layout.parse_proof(row.key)) is None:
                 continue
             backup = SessionRef(*proof[:2])
-            if backup in known.tombs:
+            if backup in known.tombstones:
                 yield row.key
             elif proof[2] == "different" and backup in committed:
                 try:

@@ -143,7 +143,7 @@ def _read_owner(bank: StoredBank, store: ObjectStore, key: CommitKey) -> BackupP
         namespace_uid=shorten(tags.get(lineage.NAMESPACE_UID_TAG, "")),
         run=shorten(tags.get(lineage.RUN_TAG, "")),
         volume_name=shorten(description.volume_name),
-        claim=shorten("/".join(lineage.source_pvc(tags, description.volume_metadata) or ())),
+        pvc=shorten("/".join(lineage.source_pvc(tags, description.volume_metadata) or ())),
         is_unscheduled=bool(run_time) and lineage.is_unscheduled_run(tags, run_time),
     )
 

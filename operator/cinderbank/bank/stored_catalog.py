@@ -79,7 +79,9 @@ class StoredCatalog:
         if self._on_manifest is not None:
             self._on_manifest(manifest)
         is_encrypted = manifest.hash_key is not None
-        return ReadableBackup(manifest.description, is_encrypted, committed.seal.locked_until, manifest.fingerprint)
+        return ReadableBackup(
+            manifest.description, is_encrypted, committed.commit_record.locked_until, manifest.fingerprint
+        )
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
         return frozenset(key for key in damage_reports.damaged_keys(self._timed_store, self._bank.site) if key in among)

@@ -97,8 +97,8 @@ class VisibleBank(StoredBank):
     def _prepare_for_backups(self) -> None:
         self.whole._prepare_for_backups()
 
-    def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
-        return self.whole.seal(site, backup_id, volume_id)
+    def commit(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
+        return self.whole.commit(site, backup_id, volume_id)
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
         self._require_visible(site, backup_id)
@@ -129,9 +129,9 @@ class VisibleBank(StoredBank):
             return replace(found, message=f"{self.visibility.describe()}. Among the others, {found.message}")
         return found
 
-    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+    def doubt_about(self, pvc: tuple[str, str], bank_id: str) -> str:
         """A hidden backup of the PVC counts too, or the PVC would get an empty volume while its data waits for a grant."""
-        doubt = self.whole.doubt_about(claim, bank_id)
+        doubt = self.whole.doubt_about(pvc, bank_id)
         if doubt and self.hides_any():
             return "a hidden backup may belong to it"  # the full text would describe that backup
         return doubt

@@ -174,7 +174,7 @@ def backup(arguments: BackupOptions) -> int:
             return _print_plan(specs, lookup, problems | skipped, arguments)
         kube_context.announce()
         if lookup.project:
-            say(f"Cloud: {lookup.project.whereabouts}")
+            say(f"Cloud: {lookup.project.location}")
         backend.prepare(VOLUME_BACKUP)
         # The batch makes these backups one run. A local backup has none, because its spec identifies it when it resumes.
         members = [label for label, spec in specs.items() if "set" not in spec and len(arguments.tag) < MAX_BACKUP_TAGS]
@@ -213,7 +213,7 @@ def _plan_project(backend: Backend, arguments: BackupOptions) -> _Sources:
         needs_named=not backend.is_local,
     )
     if not (plan.backups or plan.singles or plan.errors or backend.has_interrupted_runs()):
-        raise InvalidSpec(f"there is no volume and no server to back up in {project.whereabouts}")
+        raise InvalidSpec(f"there is no volume and no server to back up in {project.location}")
     lookup = VolumeLookup(project, {each.id: each for each in plan.singles}, {})
     skipped = _report_skipped(plan.errors, "gets no set, so any volumes that it has are backed up singly")
     return _Sources(lookup, plan.backups, skipped | _report_omissions(plan.omissions))
@@ -269,7 +269,7 @@ def _look_up_sources(backend: Backend, arguments: BackupOptions) -> VolumeLookup
         lookup = find_volumes(backend, "backup", arguments.volumes)
     else:
         lookup = VolumeLookup(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
-    for name in backend.missing_claims(arguments.pvc):
+    for name in backend.missing_pvcs(arguments.pvc):
         text = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
         lookup.problems[f"claim/{name}"] = ObjectProblem("ClaimNotFound", text, "", "`kubectl get pvc` lists the PVCs.")
     return lookup
@@ -279,7 +279,7 @@ def _select_all_volumes(project: ProjectVolumes, excluded: list[str]) -> dict[st
     exclusion = Pattern(frozenset(each.lower() for each in excluded), tuple(excluded))
     found = select_volumes(project.volumes, Pattern(names=("*",)), exclusion).volumes
     if not found:
-        raise InvalidSpec(f"there is no volume to back up in {project.whereabouts}")
+        raise InvalidSpec(f"there is no volume to back up in {project.location}")
     return {each.id: each for each in found}
 
 
@@ -294,7 +294,7 @@ def _print_plan(
     specs: Mapping[str, Raw], lookup: VolumeLookup, problems: Mapping[str, ObjectProblem], arguments: BackupOptions
 ) -> int:
     rows = [_plan_row(label, lookup.volumes.get(label), spec) for label, spec in specs.items() if label not in problems]
-    clouds = [lookup.project.whereabouts] if lookup.project else []
+    clouds = [lookup.project.location] if lookup.project else []
     print_plan(PlanTable(_plan_columns(rows), rows if arguments.dry_run else [], [], problems, clouds), arguments)
     if not arguments.dry_run:
         say("Nothing was backed up.")

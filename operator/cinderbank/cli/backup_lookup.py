@@ -114,7 +114,7 @@ def _pvc_tags(
     explicit_namespace, _, name = given.rpartition("/")
     namespaces = {explicit_namespace or namespace}
     if namespaces == {""}:
-        pvcs = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
+        pvcs = (each.pvc for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
         namespaces = {each[0] for each in pvcs if each and each[1] == name}
     if len(namespaces) > 1:
         raise InvalidSpec(

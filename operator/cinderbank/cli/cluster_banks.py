@@ -80,7 +80,7 @@ def print_cluster_banks(parents: Sequence[Raw], *, describes: bool = False) -> N
             lines += problem_lines(problem)[: None if describes else 1]
         if unserved := parent.status.unserved_banks:
             command = f"`cinderbank bank list --bank {parent.metadata.name} -n {unserved[0]}`"
-            names = format_names(unserved, most=MAX_LISTED_ENTRIES)
+            names = format_names(unserved, maximum=MAX_LISTED_ENTRIES)
             lines.append(("Unserved banks:", f"{names}. No retention applies to their backups; see {command}."))
         print_labeled(lines, width=LABEL_WIDTH)
 

@@ -243,10 +243,10 @@ def text_arg(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]
     return read
 
 
-def int_arg(least: int, most: int) -> Callable[[str], int]:
+def int_arg(minimum: int, maximum: int) -> Callable[[str], int]:
     def read(given: str) -> int:
-        if not given.isdecimal() or not least <= int(given) <= most:
-            raise argparse.ArgumentTypeError(f"{given!r} is not a number from {least} to {most}")
+        if not given.isdecimal() or not minimum <= int(given) <= maximum:
+            raise argparse.ArgumentTypeError(f"{given!r} is not a number from {minimum} to {maximum}")
         return int(given)
 
     return read

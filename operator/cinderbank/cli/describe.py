@@ -159,7 +159,7 @@ def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
 
 
 def _describe_pvc_restore(run: VolumeRestore) -> Iterator[tuple[str, object]]:
-    pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
+    pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.rollback, run.spec.source.undo_ref
     yield "Mode:", pvc and pvc.mode
     yield "Set:", pvc and pvc.set and f"{pvc.set.name}, of {pvc.set.size}"
     yield "Undoes:", undone and f"restore/{undone.name}"

@@ -134,7 +134,7 @@ def _check_ages(
 
 def _nothing_to_check(listing: Listing, arguments: GetOptions) -> ObjectProblem:
     if listing.project:
-        cause = f"there is no volume and no root disk in {listing.project.whereabouts}; check the credentials"
+        cause = f"there is no volume and no root disk in {listing.project.location}; check the credentials"
     elif arguments.all_namespaces:
         cause = "the cluster has no bound Cinder PVC; check --context"
     else:

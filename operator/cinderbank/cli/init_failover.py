@@ -114,7 +114,7 @@ def wait_for_backups(
 def _new_policies(restores: Sequence[Raw], namespace: str, bank: str, credentials: Raw) -> Iterator[Raw]:
     """Yield policies for the restored volumes. PVCs are selected by namespace, as a rollback changes volume IDs."""
     found = list(map(PvcRestore, restores))
-    ids = [each.view.status.created_volume_id for each in found if not each.claim]
+    ids = [each.view.status.created_volume_id for each in found if not each.pvc]
     selectors: list[Raw] = [{"metadata": {CSI_PVC_NAMESPACE: namespace}}] if len(ids) < len(found) else []
     selectors += ({"volumeIDs": ids[at : at + MAX_POLICY_IDS]} for at in range(0, len(ids), MAX_POLICY_IDS))
     for number, selector in enumerate(selectors, 1):
@@ -148,7 +148,7 @@ def _unprotected_volumes(cluster: Cluster, restores: Sequence[Raw], backups: Seq
     included = {VolumeBackup(raw).metadata.labels.get(VOLUME_LABEL) for raw in backups}
     history = RestoreHistory(cluster.all(VOLUME_RESTORE))
     return [
-        f"{each.view.status.created_volume_id} ({f'PVC {each.claim}' if each.claim else each.title})"
+        f"{each.view.status.created_volume_id} ({f'PVC {each.pvc}' if each.pvc else each.title})"
         for each in map(PvcRestore, restores)
-        if included.isdisjoint(it.view.status.created_volume_id for it in (each, *history.into(each.claim)))
+        if included.isdisjoint(it.view.status.created_volume_id for it in (each, *history.into(each.pvc)))
     ]

@@ -69,7 +69,7 @@ def names_of(raw: Raw) -> set[str]:
             source, pvc_ref = found.spec.source, found.spec.source.persistent_volume_claim
             names += [found.volume_name, source.volume_name, source.volume_id, pvc_ref.name if pvc_ref else None]
         case VolumeRestore():
-            names += [found.spec.target.name, PvcRestore(raw).claim, drilled_pvc(found)]
+            names += [found.spec.target.name, PvcRestore(raw).pvc, drilled_pvc(found)]
         case RecoveryPoint():
             names += [found.spec.volume_id, found.status.volume_name]
     return set(filter(None, names))
@@ -145,7 +145,7 @@ def next_step_for(raw: Raw, arguments: ClusterOptions) -> str:
             " add `--set FIELD=VALUE` for each field to change."
         )
     if is_reserved(raw):
-        return f"The volume of {title(raw)} is reserved. Create the PVC {PvcRestore(raw).claim}, or let GitOps sync it."
+        return f"The volume of {title(raw)} is reserved. Create the PVC {PvcRestore(raw).pvc}, or let GitOps sync it."
     follow = f"{suggest(arguments, 'wait', title(raw))} shows the progress."
     if needs_attention(raw) and not run.status.outcome:
         return f"The operator continues by itself after the cause is corrected. {follow}"

@@ -92,7 +92,7 @@ def _format_line(raw: Raw, width: int) -> str:
 def _phase_of(raw: Raw) -> str:
     """Return the phase of a run, or its stage while a rollback or reservation is in progress."""
     run = run_of(raw)
-    rollback = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
+    rollback = run.status.rollback if isinstance(run, VolumeRestore) and not run.status.outcome else None
     if rollback and rollback.decision in REVERT_DECISIONS:
         return str(rollback.decision)
     return str((rollback and rollback.stage) or run.status.phase or "")

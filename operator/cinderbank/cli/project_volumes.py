@@ -115,7 +115,7 @@ def _build_row(backups: Sequence[Backup], name: str, cinder_pvc: tuple[str, str]
     return {
         **EMPTY_ROW,
         "name": name,
-        "claim": "/".join((newest.claim if newest else cinder_pvc) or ()),
+        "claim": "/".join((newest.pvc if newest else cinder_pvc) or ()),
         "site": backups[0].key.site if backups else "",
         "newestAt": newest and newest.at,
         "needsAttention": newest is None,

@@ -29,7 +29,7 @@ def not_protected_lines(pvcs: Iterable[tuple[str, str]]) -> Iterator[Line]:
     for name, reason in pvcs:
         by_reason[reason].append(name)
     for reason, names in by_reason.items():
-        yield "Not protected:", f"{reason}: {format_names(names, most=MAX_NAMES)}"
+        yield "Not protected:", f"{reason}: {format_names(names, maximum=MAX_NAMES)}"
 
 
 def recreated_lines(pvcs: Iterable[tuple[str, str, str]]) -> Iterator[Line]:
@@ -38,7 +38,7 @@ def recreated_lines(pvcs: Iterable[tuple[str, str, str]]) -> Iterator[Line]:
     for bank, namespace, name in pvcs:
         by_bank[bank, namespace].append(name)
     for (bank, namespace), names in by_bank.items():
-        labels = format_names([f"{namespace}/{name}" for name in names], most=MAX_NAMES)
+        labels = format_names([f"{namespace}/{name}" for name in names], maximum=MAX_NAMES)
         command = recovery_command(bank, namespace, names)
         yield "May be empty:", f"{labels}: an earlier PVC of this name has backups. `{command}` brings them back."
 

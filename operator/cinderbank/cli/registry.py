@@ -35,7 +35,7 @@ SECTIONS = {
     },
     "Restore files": {
         "files": CliCommand("", "read single files from a backup"),
-        "files list": CliCommand("files.ls", "list a directory in a backup"),
+        "files list": CliCommand("files.list_files", "list a directory in a backup"),
         "files get": CliCommand("files.get", "download files and directories from a backup"),
     },
     "Monitor and troubleshoot": {
@@ -57,7 +57,7 @@ SECTIONS = {
     },
     "Inspect a bank": {
         "bank": CliCommand("", "work on a bank directly, without Kubernetes or OpenStack"),
-        "bank list": CliCommand("bank.ls", "list the backups, newest first"),
+        "bank list": CliCommand("bank.list_backups", "list the backups, newest first"),
         "bank show": CliCommand("bank.show", "show the details of one backup"),
         "bank stats": CliCommand("bank.stats", "show the number and size of the backups of each site"),
         "bank check": CliCommand("bank.check", "verify that backups are complete and undamaged"),
@@ -78,7 +78,7 @@ SECTIONS = {
     },
     "Manage encryption keys": {
         "bank key": CliCommand("", "manage the encryption keys of a bank"),
-        "bank key list": CliCommand("bank.key_ls", "list the data keys and the keys that decrypt them"),
+        "bank key list": CliCommand("bank.key_list", "list the data keys and the keys that decrypt them"),
         "bank key generate": CliCommand("bank.key_generate", "write a random encryption key to a new file"),
         "bank key add": CliCommand("bank.key_add", "add an encryption key to the bank"),
         "bank key remove": CliCommand("bank.key_remove", "remove an encryption key from the bank"),

@@ -372,7 +372,7 @@ def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None
     print_labeled([
         ("Policy:", body["metadata"]["name"]),
         kube_context.plan_line(),
-        ("Cloud:", lookup.project.whereabouts if lookup.project else describe_credentials(cloud)),
+        ("Cloud:", lookup.project.location if lookup.project else describe_credentials(cloud)),
         ("Bank:", spec.template.spec.bank_ref.name),
         ("Selects:", selection_in_words(spec)),
         ("Volumes:", volumes),

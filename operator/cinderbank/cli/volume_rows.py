@@ -102,10 +102,10 @@ def print_rows(listing: Listing, rows: Sequence[Row], arguments: GetOptions, jso
     nested = _nest(list(map(with_json_origin, rows)) if arguments.output == "json" else rows)
     if arguments.output == "json":
         unknown = [{"name": name, "message": message} for name, message in listing.unknown.items()]
-        print_json({"cloud": project and project.whereabouts, "volumes": nested, "unknown": unknown, **json_fields})
+        print_json({"cloud": project and project.location, "volumes": nested, "unknown": unknown, **json_fields})
         return
     if project:
-        say(f"Cloud: {project.whereabouts}")
+        say(f"Cloud: {project.location}")
     cells = [_cells_of(row, arguments, is_wide=arguments.output == "wide" or project is not None) for row in nested]
     if DRILLS in listing.unknown:
         cells = [{**each, "last-drill": "unknown"} for each in cells]

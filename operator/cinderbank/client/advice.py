@@ -229,7 +229,7 @@ def _bank_reasons(status: BackupBankStatus) -> Iterator[tuple[StatusVerdict, str
         (catalog.reason, catalog.message),
         (maintenance.refused_reason, maintenance.refused_message),
         ("VolumesKept", maintenance.kept_message),
-        (DIVERGED, summarize_divergence(status.divergence, most=5) if status.divergence else None),
+        (DIVERGED, summarize_divergence(status.divergence, maximum=5) if status.divergence else None),
     ):
         if reason and message:
             yield classify_reason(reason), reason, message
@@ -251,7 +251,7 @@ def is_reserved(raw: Raw) -> bool:
     found = view_by_kind(raw)
     if not isinstance(found, VolumeRestore) or found.status.outcome or found.spec.cancel or is_stalled(raw):
         return False
-    pvc, rollback = found.spec.target.persistent_volume_claim, found.status.swap
+    pvc, rollback = found.spec.target.persistent_volume_claim, found.status.rollback
     return bool(pvc and rollback and pvc.mode is PvcMode.RESERVE and rollback.stage is RollbackStage.RESERVED)
 
 

@@ -14,7 +14,7 @@ _DEAD_END_REASONS = ("ClaimHasOtherVolume", "ClaimIncompatible")
 
 class CancelRefusal(Enum):
     ENDED = auto()
-    SWAPPING = auto()
+    ROLLING_BACK = auto()
     """The rollback is confirmed, so a Pod may have started on a new volume. Only an undo reverts it."""
 
 
@@ -25,7 +25,11 @@ def cancel_refusal(raw: Raw) -> CancelRefusal | None:
     if VolumeRestore(raw).status.outcome:
         return CancelRefusal.ENDED
     stuck = VolumeRestore(raw).condition("Stalled").reason in _DEAD_END_REASONS
-    return CancelRefusal.SWAPPING if PvcRestore(raw).swap.decision is RollbackDecision.CONFIRMED and not stuck else None
+    return (
+        CancelRefusal.ROLLING_BACK
+        if PvcRestore(raw).rollback.decision is RollbackDecision.CONFIRMED and not stuck
+        else None
+    )
 
 
 def cancel(cluster: Cluster, raw: Raw) -> CancelRefusal | None:

@@ -179,7 +179,7 @@ def _refuse_cluster_copy(cluster: Cluster, name: str, bank: BackupBankSpec) -> N
 
 def namespace_of(point: RecoveryPoint) -> str:
     """Return the namespace that created the backup, or else that of its PVC, or "" if neither is recorded."""
-    return (point.status.tags.get(OBJECT_TAG) or point.status.claim or "").partition("/")[0]
+    return (point.status.tags.get(OBJECT_TAG) or point.status.pvc or "").partition("/")[0]
 
 
 def _copy_effect(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: datetime) -> str:
@@ -212,7 +212,7 @@ def _plan_for_restore(restore: VolumeRestore, *, keeps_data: bool) -> DeletionPl
         return DeletionPlan(
             raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True
         )
-    undo = " `rollback --undo` will no longer be possible." if pvc_restore.is_swap else ""
+    undo = " `rollback --undo` will no longer be possible." if pvc_restore.is_rollback else ""
     return DeletionPlan(raw, f"The restored volume stays.{undo}")
 
 

@@ -156,9 +156,9 @@ def read_check(dry_run: Raw) -> RestoreCheck:
         transfer_bytes=plan.bytes_to_move,
         quota_left=plan.quota_left,
         standby=status.standby.name if status.standby else "",
-        pvc_storage_class=status.claim.storage_class if status.claim else "",
-        is_block_pvc=bool(status.claim and status.claim.volume_mode == VolumeMode.BLOCK),
-        pvc_request=status.claim.request if status.claim else "",
+        pvc_storage_class=status.pvc.storage_class if status.pvc else "",
+        is_block_pvc=bool(status.pvc and status.pvc.volume_mode == VolumeMode.BLOCK),
+        pvc_request=status.pvc.request if status.pvc else "",
         delta_from=status.delta_from or "",
         pvc_creator=pvc_creator_of(restore),
     )
@@ -196,7 +196,7 @@ def run_of_named_backup(run_id: str) -> Run:
 
 def pvc_creator_of(restore: VolumeRestore) -> Creator | None:
     """Return what created the backed-up PVC; None until the backup is found. Old operators report only its metadata."""
-    pvc = or_empty(restore.status.claim, PvcStatus)
+    pvc = or_empty(restore.status.pvc, PvcStatus)
     if pvc.creator:
         return Creator(pvc.creator.kind, pvc.creator.evidence, pvc.creator.guessed)
     metadata = PvcMetadata(pvc.metadata.labels, pvc.metadata.annotations) if pvc.metadata else None

@@ -25,7 +25,7 @@ def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:
 
 def capacity_gib(raw: Raw) -> int:
     """Return the size of the largest PVC that can bind to the reserved volume now."""
-    state = VolumeRestore(raw).status.swap
+    state = VolumeRestore(raw).status.rollback
     return (state.capacity_gib or 0) if state else 0
 
 

@@ -22,7 +22,7 @@ from cinderbank.policy.retention import (
     backups_in_kept_groups,
     evaluate_retention,
 )
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 
 def retention_verdicts(
@@ -34,7 +34,7 @@ def retention_verdicts(
     children = _to_children(backups, now)
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    usable = [each for each in backups if _state_of(each, now) is ChildState.GOOD]
+    usable = [each for each in backups if _state_of(each, now) is PolicyBackupState.GOOD]
     scheduled = [each for each in usable if not _is_unscheduled(each)]
     needed = dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_in_newest_complete_runs(scheduled), RetentionReason.WHOLE_SET)
@@ -146,13 +146,13 @@ def _members_if_complete(own: Backup, run: Sequence[Backup]) -> list[str]:
     return list(by_volume.values())
 
 
-def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[Child], zone: ZoneInfo) -> list[str]:
+def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[PolicyBackup], zone: ZoneInfo) -> list[str]:
     """Return the backups that share a server's set, complete or not, with one that the rules keep. A root disk is
     copied hours after the snapshots of its set, so keepDaily alone could keep each disk from another set."""
     unlimited = replace(rules, max_deletes_per_run=len(children))
     kept_disks: dict[datetime, set[VolumeId]] = defaultdict(set)
     for verdict in evaluate_retention(unlimited, children, zone):
-        if verdict.kept and verdict.child.state is ChildState.GOOD:
+        if verdict.kept and verdict.child.state is PolicyBackupState.GOOD:
             kept_disks[verdict.child.run_at].update(verdict.child.server_volumes)
     return [each.name for each in children if each.volume_id in kept_disks[each.run_at]]
 
@@ -178,7 +178,7 @@ def is_operator_backup(backup: Backup) -> bool:
     return lineage.OBJECT_TAG in backup.tags or is_named_by_policy
 
 
-def _to_children(backups: Sequence[Backup], now: datetime) -> list[Child]:
+def _to_children(backups: Sequence[Backup], now: datetime) -> list[PolicyBackup]:
     """Describe the backups as if one policy had made them. The time of a run is that of its first snapshot."""
     run_times: dict[str, datetime] = {}
     for each in sorted(backups, key=lambda it: it.at):
@@ -192,18 +192,18 @@ def _run_id(backup: Backup) -> str:
     )
 
 
-def _state_of(backup: Backup, now: datetime) -> ChildState:
+def _state_of(backup: Backup, now: datetime) -> PolicyBackupState:
     if backup.problem:
-        return ChildState.LOST
+        return PolicyBackupState.LOST
     if backup.at > now + MAX_ID_CLOCK_SKEW:
         # A clock was wrong. The backup stays, but must not count as the newest and displace the real ones.
-        return ChildState.WORKING
-    return ChildState.GOOD
+        return PolicyBackupState.WORKING
+    return PolicyBackupState.GOOD
 
 
-def _to_child(backup: Backup, run_at: datetime, now: datetime) -> Child:
+def _to_child(backup: Backup, run_at: datetime, now: datetime) -> PolicyBackup:
     server = read_server(backup.server)
-    return Child(
+    return PolicyBackup(
         name=backup.key.backup_id,
         uid=backup.key.backup_id,
         volume_id=backup.key.volume_id,

@@ -19,7 +19,7 @@ class RetryPlan:
     bodies: list[Raw] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     """What the user may not expect."""
-    claims: list[str] = field(default_factory=list)
+    pvcs: list[str] = field(default_factory=list)
     """The PVCs whose volumes are replaced."""
 
 
@@ -30,7 +30,7 @@ def plan_retries(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[s
         run = AnyKind(raw)
         if not has_failed(raw):
             raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be retried")
-        if raw["kind"] == VOLUME_RESTORE and PvcRestore(raw).is_swap:
+        if raw["kind"] == VOLUME_RESTORE and PvcRestore(raw).is_rollback:
             rollbacks.add(run.metadata.name)
             continue
         spec = with_fields(raw["kind"], retry_spec(raw), fields)
@@ -46,8 +46,8 @@ def plan_retries(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[s
         found.bodies.append(new_object(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
     if rollbacks:
         retries = build_retry_sets(RestoreHistory(cluster.all(VOLUME_RESTORE)), rollbacks, fields)
-        found.claims = [PvcRestore(each).claim for each in retries]
-        found.notes.append(f"This replaces the volumes of {format_names(found.claims)}, and restarts their Pods.")
+        found.pvcs = [PvcRestore(each).pvc for each in retries]
+        found.notes.append(f"This replaces the volumes of {format_names(found.pvcs)}, and restarts their Pods.")
         found.bodies += retries
     return found
 

@@ -17,7 +17,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.adoption import NamespaceIdentity, find_predecessor, name_prefix_of
-from cinderbank.policy.volume_selection import CREATED_ANNOTATION, POLICY_LABEL, Child, read_run_label, run_label
+from cinderbank.policy.volume_selection import CREATED_ANNOTATION, POLICY_LABEL, PolicyBackup, read_run_label, run_label
 from cinderbank.time_format import format_time
 
 MAX_CREATION_DELAY = timedelta(minutes=10)
@@ -71,7 +71,7 @@ def _has_generated_name(backup: VolumeBackup) -> bool:
 
 
 def _find_by_run(
-    context: Context, bank: StoredBank, backup: VolumeBackup, child: Child, namespace: NamespaceIdentity | None
+    context: Context, bank: StoredBank, backup: VolumeBackup, child: PolicyBackup, namespace: NamespaceIdentity | None
 ) -> AdoptionRequest | None:
     metadata = backup.metadata
     created_at = metadata.creation_timestamp or child.run_at
@@ -102,7 +102,7 @@ def _find_by_run(
     return AdoptionRequest(refusal=InvalidSpec(message, reason="RunIsOver"))
 
 
-def _is_current_run(context: Context, backup: VolumeBackup, child: Child, created_at: datetime) -> bool:
+def _is_current_run(context: Context, backup: VolumeBackup, child: PolicyBackup, created_at: datetime) -> bool:
     """Return True if the backup's run is the latest of its policy, or was when the object was created."""
     path = object_path(VOLUME_BACKUP_POLICY, backup.metadata.namespace, backup.metadata.labels[POLICY_LABEL])
     policy = VolumeBackupPolicy(context.api.get(path))
@@ -121,7 +121,7 @@ def _find_by_name(
     groups, found = {name_prefix_of(metadata.name), name_prefix_of(request.backup_name)}, None
     # An old scan can rule out a predecessor. Only a new one shows that this namespace has made no backup since.
     for since in (own_ns.created_at, metadata.creation_timestamp or own_ns.created_at):
-        scan = context.surveys.of(bank, context.inventory, now, since)
+        scan = context.owner_cache.of(bank, context.inventory, now, since)
         if not scan.is_recent:
             return AdoptionRequest()
         found = find_predecessor(

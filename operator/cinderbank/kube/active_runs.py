@@ -26,11 +26,11 @@ class ActiveRunPublisher:
         api: KubeApi,
         namespace: str,
         inventory: ResourceInventory,
-        count_swaps: Callable[[], int] = lambda: 0,
+        count_rollbacks: Callable[[], int] = lambda: 0,
         list_cluster_banks: Callable[[], Collection[str]] = tuple,
     ) -> None:
-        """`count_swaps` counts the rollbacks: the restores that are replacing their PVC."""
-        self._count_rollbacks = count_swaps
+        """`count_rollbacks` counts the rollbacks: the restores that are replacing their PVC."""
+        self._count_rollbacks = count_rollbacks
         self._list_cluster_banks = list_cluster_banks
         self._api = api
         self._path = f"{namespace_path(namespace)}/configmaps/{CONFIG_MAP_NAME}"

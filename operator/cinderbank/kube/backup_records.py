@@ -70,7 +70,7 @@ def _read_volume_backup(backup: VolumeBackup) -> Backup | None:
 def selector_tags(backup: VolumeBackup) -> dict[str, str]:
     """Reconstruct those tags of a VolumeBackup's manifest that a selector needs."""
     tags = {**backup.spec.tags, **(backup.status.source_tags or {})}
-    if (pvc := backup.status.claim) and pvc.name:
+    if (pvc := backup.status.pvc) and pvc.name:
         tags |= {lineage.PVC_NAMESPACE_TAG: backup.metadata.namespace, lineage.PVC_NAME_TAG: pvc.name}
     for tag, name in ((lineage.TOGETHER_TAG, "Together"), (lineage.CONSISTENT_TAG, "Consistent")):
         if (condition := backup.condition(name)).type:

@@ -11,13 +11,13 @@ from cinderbank.bank.catalog.runs import read_run
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.objects import Key
 from cinderbank.policy.restorable import BankedBackup, RestorablePoints, restorable_points
-from cinderbank.policy.volume_selection import Child, run_label
+from cinderbank.policy.volume_selection import PolicyBackup, run_label
 
 _NONE: Mapping[str, str] = {}
 """Shared, because a cluster has many backups."""
 
 
-def read_banked_backup(backup: VolumeBackup, child: Child | None) -> BankedBackup | None:
+def read_banked_backup(backup: VolumeBackup, child: PolicyBackup | None) -> BankedBackup | None:
     """Return a committed backup as a restore would read it from its manifest, unless it is lost or being deleted.
     Only a backup with the cluster's cloud credentials can be in the cluster's bank."""
     status = backup.status
@@ -32,7 +32,7 @@ def read_banked_backup(backup: VolumeBackup, child: Child | None) -> BankedBacku
     trimmed = Backup(
         key=key,
         at=snapshot_at,
-        name=sys.intern(status.claim.name if status.claim and status.claim.name else key.volume_id),
+        name=sys.intern(status.pvc.name if status.pvc and status.pvc.name else key.volume_id),
         tags=_NONE,
         metadata=_NONE,
         run=read_run(key, backup.spec.backup_name or backup.metadata.name, tags, None),
@@ -45,7 +45,7 @@ def read_banked_backup(backup: VolumeBackup, child: Child | None) -> BankedBacku
     return BankedBackup(trimmed, min(child.point_at, point_at) if child else snapshot_at)
 
 
-def _run_tags(backup: VolumeBackup, child: Child | None) -> dict[str, str]:
+def _run_tags(backup: VolumeBackup, child: PolicyBackup | None) -> dict[str, str]:
     """Reconstruct the tags of the manifest that describe the backup's run."""
     metadata, spec, status = backup.metadata, backup.spec, backup.status
     tags = {name: value for name, value in spec.tags.items() if name not in lineage.CREATOR_TAGS}

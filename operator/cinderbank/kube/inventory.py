@@ -32,7 +32,7 @@ from cinderbank.kube.summaries import ANY_NAME, ResourceSummary, exceeds_rpo, ne
 from cinderbank.metrics import Gauges
 from cinderbank.model import CloudCredentialsRef
 from cinderbank.policy.restorable import RestorablePoints
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 from cinderbank.runs.state import Phase
 
 
@@ -82,7 +82,7 @@ class ResourceInventory:
         self._objects: dict[Key, ResourceSummary] = {}
         self._needed_by: dict[tuple[str, str, str], set[Key]] = {}
         """The objects that depend on an object, by its namespace, kind and name."""
-        self._children: dict[tuple[str, str, str], dict[str, Child]] = {}
+        self._children: dict[tuple[str, str, str], dict[str, PolicyBackup]] = {}
         """The objects that a policy has created, by kind, namespace and policy, then by name."""
         self._unreported: dict[Key, ResourceSummary] = {}
         """The objects in `_children` that no watch or list has reported yet."""
@@ -198,7 +198,9 @@ class ResourceInventory:
             self._banked.forget(key)
             self._damage_findings.pop(key, None)
             # A policy repeats a drill that was deleted, and must not count a backup that vanished without a finalizer.
-            wakes = key.kind == VOLUME_RESTORE or (summary.made is not None and summary.made.state is ChildState.GOOD)
+            wakes = key.kind == VOLUME_RESTORE or (
+                summary.made is not None and summary.made.state is PolicyBackupState.GOOD
+            )
             policy = self._policies.get((key.namespace, summary.policy)) if wakes else None
             banks = self._banks_of(key, summary) if key.kind == VOLUME_BACKUP else ()
             return self.waiting_for(key) + banks + ((policy,) if policy else ())
@@ -309,7 +311,7 @@ class ResourceInventory:
             if not children:
                 del self._children[owner]
 
-    def children(self, namespace: str, policy: str, kind: str = VOLUME_BACKUP) -> tuple[Child, ...]:
+    def children(self, namespace: str, policy: str, kind: str = VOLUME_BACKUP) -> tuple[PolicyBackup, ...]:
         """Return the backups of a policy, or its drills if `kind` is VolumeRestore."""
         with self._lock:
             return tuple(self._children.get((kind, namespace, policy), {}).values())
@@ -319,7 +321,7 @@ class ResourceInventory:
             summary = self._objects.get(key)
             return summary is not None and summary.is_default_policy
 
-    def policy_backups(self, namespace: str) -> list[Child]:
+    def policy_backups(self, namespace: str) -> list[PolicyBackup]:
         """Return the backups of all policies of a namespace, also of deleted ones."""
         with self._lock:
             groups = (each for owner, each in self._children.items() if owner[:2] == (VOLUME_BACKUP, namespace))

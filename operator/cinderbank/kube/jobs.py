@@ -557,7 +557,7 @@ class KubeJobs:
 
 def _add_device(job: Raw, device: Device, *, writes: bool) -> None:
     pod = job["spec"]["template"]["spec"]
-    pvc = {"claimName": device.claim, "readOnly": not writes}
+    pvc = {"claimName": device.pvc, "readOnly": not writes}
     pod["volumes"].append({"name": DEVICE_VOLUME, "persistentVolumeClaim": pvc})
     pod["containers"][0]["volumeDevices"] = [{"name": DEVICE_VOLUME, "devicePath": device.path}]
     pod.setdefault("securityContext", {}).setdefault("supplementalGroups", [DISK_GROUP])

@@ -197,4 +197,4 @@ def _load_file(path: str) -> dict[str, Any]:
 
 
 def _names_or_none(names: Iterable[str]) -> str:
-    return format_names(sorted(name[:80] for name in names), most=20) or "none"
+    return format_names(sorted(name[:80] for name in names), maximum=20) or "none"

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from cinderbank.api.volume_backup import SetStatus
-from cinderbank.backup.sets import SetMember, SetMemory, SetStage
+from cinderbank.backup.sets import SetMember, SetStage, SetState
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL
@@ -124,10 +124,10 @@ def _json_key(*values: object) -> str:
 
 def _parse_member(raw: Raw) -> SetMember:
     metadata, status = raw["metadata"], raw.get("status") or {}
-    failures, error, memory = status.get("failures", 0), status.get("lastError") or {}, None
+    failures, error, state = status.get("failures", 0), status.get("lastError") or {}, None
     if "set" in status:
         with suppress(InvalidSpec):  # the member's own reconciliation reports that
-            memory = SetStatus.read(status["set"], "status.set").to(SetMemory)
+            state = SetStatus.read(status["set"], "status.set").to(SetState)
     if error.get("reason") == QUOTA_TOO_SMALL:
         failures = 0  # this error concerns the whole set, so another leader would not help
     is_lasting = not error.get("retryable") or error.get("reason") == OverQuota.default_reason
@@ -145,7 +145,7 @@ def _parse_member(raw: Raw) -> SetMember:
         is_ending="outcome" in status or "deletionTimestamp" in metadata or bool(raw["spec"].get("cancel")),
         is_finished=bool((status.get("outcome") or {}).get("final")),
         is_stuck=failures >= (1 if is_lasting else STUCK_FAILURES),
-        set=memory,
+        set=state,
         volume_type=(status.get("source") or {}).get("volumeType", ""),
         needs_volume=not traits_of(status.get("transport")).opens_storage,
         is_root_disk="rootDiskOf" in (raw["spec"].get("source") or ()),

@@ -29,7 +29,7 @@ from cinderbank.kube.paths import events_path, object_path
 from cinderbank.kube.work_queue import is_within_share
 from cinderbank.model import API_VERSION, FINALIZER, GROUP
 from cinderbank.runs.retry import BackoffCurve
-from cinderbank.runs.state import Memory, RunReport
+from cinderbank.runs.state import RunReport, RunState
 
 log = logging.getLogger(__name__)
 
@@ -194,11 +194,11 @@ class KubeRecords:
         """The object as the last write has returned it."""
         return self._target
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
-        self._target = self._writer.write_now(self._target, self._build_status(memory, report))
+    def remember(self, state: RunState, report: RunReport) -> None:
+        self._target = self._writer.write_now(self._target, self._build_status(state, report))
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
-        updated = self._writer.write_if_worth_it(self._target, self._build_status(memory, report))
+    def publish(self, state: RunState, report: RunReport) -> None:
+        updated = self._writer.write_if_worth_it(self._target, self._build_status(state, report))
         if updated is not None:
             self._target = updated
 
@@ -214,9 +214,9 @@ class KubeRecords:
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self._events.say(self._target, reason, message, warning=warning)
 
-    def _build_status(self, memory: Memory, report: RunReport) -> dict[str, Any]:
+    def _build_status(self, state: RunState, report: RunReport) -> dict[str, Any]:
         generation = self._target["metadata"].get("generation", 0)
-        return self._model.of(memory, report, self._target.get("status"), generation, self._now()).dump()
+        return self._model.of(state, report, self._target.get("status"), generation, self._now()).dump()
 
     def _finalizers(self) -> list[str]:
         return list(self._target["metadata"].get("finalizers") or ())

@@ -54,8 +54,8 @@ from cinderbank.policy.volume_selection import (
     SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
-    Child,
-    ChildState,
+    PolicyBackup,
+    PolicyBackupState,
     RetryAttempt,
     VolumeIdentity,
     identity_of,
@@ -90,7 +90,7 @@ class ResourceSummary:
     """Kind and name of the objects in its namespace that it depends on."""
     policy: str = ""
     """Name of the policy that created it."""
-    made: Child | None = None
+    made: PolicyBackup | None = None
     """The object as that policy sees it: one of its backups or drills."""
     figures: Mapping[str, float | None] = field(default_factory=dict)
     """Only for a VolumeBackupPolicy or a VolumeStandby: the values of its metrics."""
@@ -239,13 +239,13 @@ def _check_verdict(check: BankCheck) -> tuple[str, bool] | None:
     return kubernetes_time(check.status.completed_time or EPOCH), check.holds("Intact") is True
 
 
-def child_of(raw: Mapping[str, Any]) -> Child | None:
+def child_of(raw: Mapping[str, Any]) -> PolicyBackup | None:
     """Read a VolumeBackup or a restore drill that a policy has created; None for any other object."""
     is_restore = raw.get("kind") == VOLUME_RESTORE  # backups in a list have no kind
     return _to_child(VolumeRestore(raw) if is_restore else VolumeBackup(raw))
 
 
-def _to_child(run: RunView) -> Child | None:
+def _to_child(run: RunView) -> PolicyBackup | None:
     metadata, status, labels = run.metadata, run.status, run.metadata.labels
     is_drill = isinstance(run, VolumeRestore)
     if POLICY_LABEL not in labels or (isinstance(run, VolumeRestore) and not run.spec.drill):
@@ -259,9 +259,9 @@ def _to_child(run: RunView) -> Child | None:
     stuck = _stuck_cleanup_outcome(run)
     phase = stuck.phase if stuck else status.phase
     state = _child_state(run, phase, has_ended=stuck is not None or _has_ended(run))
-    is_working = state is ChildState.WORKING
+    is_working = state is PolicyBackupState.WORKING
     has_reason = is_drill and (not is_working or status.failures > 0)
-    has_reason = has_reason or (is_working and run.holds("Stalled") is True) or state is ChildState.FAILED
+    has_reason = has_reason or (is_working and run.holds("Stalled") is True) or state is PolicyBackupState.FAILED
     # Of these fields a drill has only `cancel`.
     spec = view_as(VolumeBackupSpec, raw_json(run.spec))
     in_set, server, source = spec.set, spec.server, status.source
@@ -275,7 +275,7 @@ def _to_child(run: RunView) -> Child | None:
         began_at = min(began_at, status.snapshot_taken_at or began_at)  # an existing snapshot may be of any age
     attempt = RetryAttempt.read(labels.get(REPEAT_LABEL, ""))
     first_run = labels[RUN_LABEL] if attempt is None else labels[REPEAT_LABEL].partition("-")[0]
-    return Child(
+    return PolicyBackup(
         name=metadata.name,
         uid=metadata.uid,
         volume_id=VolumeId(labels[VOLUME_LABEL]),
@@ -298,10 +298,10 @@ def _to_child(run: RunView) -> Child | None:
         has_hooks=bool(spec.hooks or consistent.type),
         is_consistent=_set_condition_status(consistent) == "True",
         is_apart=_set_condition_status(run.condition("Together")) == "False",
-        is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
+        is_canceled=phase == "Canceled" or (spec.cancel and state is PolicyBackupState.FAILED),
         is_unsupported=run.condition("Ready").reason == "RootDiskUnsupported",
         attempt=attempt,
-        identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
+        identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.pvc),
         is_requested=is_drill and is_requested_drill(labels),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         size_gib=(source.size_gib or 0) if source else 0,
@@ -349,18 +349,20 @@ def _stuck_cleanup_outcome(run: RunView) -> OutcomeStatus | None:
     return outcome if is_stuck and (outcome := run.status.outcome) and outcome.phase else None
 
 
-def _child_state(run: RunView, phase: str | None, *, has_ended: bool) -> ChildState:
+def _child_state(run: RunView, phase: str | None, *, has_ended: bool) -> PolicyBackupState:
     if run.is_deleting:
-        return ChildState.LEAVING
+        return PolicyBackupState.LEAVING
     if not has_ended:
-        return ChildState.WORKING
+        return PolicyBackupState.WORKING
     if isinstance(run, VolumeRestore):
         if run.condition("Verified").reason in BAD_DATA_REASONS:
-            return ChildState.FAILED  # a later drill replaces it, while one with a difference is kept
-        return {True: ChildState.GOOD, False: ChildState.DIFFERENT, None: ChildState.FAILED}[run.holds("Verified")]
+            return PolicyBackupState.FAILED  # a later drill replaces it, while one with a difference is kept
+        return {True: PolicyBackupState.GOOD, False: PolicyBackupState.DIFFERENT, None: PolicyBackupState.FAILED}[
+            run.holds("Verified")
+        ]
     if phase != "Completed":
-        return ChildState.FAILED
-    return ChildState.LOST if run.holds("Banked") is False else ChildState.GOOD
+        return PolicyBackupState.FAILED
+    return PolicyBackupState.LOST if run.holds("Banked") is False else PolicyBackupState.GOOD
 
 
 def _reason(run: RunView) -> str:

@@ -32,9 +32,9 @@ from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP
 from cinderbank.backup.set_rules import SetContext
 from cinderbank.backup.sets import Hooks, SetStage
-from cinderbank.backup.steps import BackupMemory, BackupRequest
+from cinderbank.backup.steps import BackupRequest, BackupState
 from cinderbank.bank.bank import StoredBank
-from cinderbank.errors import BrokenInvariant, CinderbankError, StoreFull, needs_human
+from cinderbank.errors import BrokenInvariant, CinderbankError, StoreFull, requires_user
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.objects import Key
@@ -58,7 +58,7 @@ from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
 from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_run
 from cinderbank.runs.retry import with_outcome
 from cinderbank.runs.rules import is_cleanup_failing
-from cinderbank.runs.state import Memory, Phase, RunOutcome
+from cinderbank.runs.state import Phase, RunOutcome, RunState
 from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.wait_limits import current_delay, is_long_delayed
 
@@ -102,7 +102,7 @@ class _RunScheduler:
     def __init__(self, runs: Sequence[FileRecords], slots: int) -> None:
         self._slots = slots
         self._waiting = sorted(
-            dict.fromkeys(runs), key=lambda run: (not intents.has_created(run.memory), not run.memory.started_at)
+            dict.fromkeys(runs), key=lambda run: (not intents.has_created(run.state), not run.state.started_at)
         )
         self._with_slot: list[FileRecords] = []
         self.without_slot: list[FileRecords] = []
@@ -116,7 +116,7 @@ class _RunScheduler:
     def advance(self, now: datetime) -> list[FileRecords]:
         """Assign the free slots, and return the runs to reconcile. The list is empty when all are done."""
         for run in [*self._with_slot]:
-            if run in self.flattening or _cleanup_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
+            if run in self.flattening or _cleanup_seconds(run.state, now) > CLEAN_UP_SLOT_SECONDS:
                 self._with_slot.remove(run)
                 self.without_slot.append(run)
         while len(self._with_slot) < self._slots and (first := self._take_next()):
@@ -133,7 +133,7 @@ class _RunScheduler:
 
     def leave(self, run: FileRecords) -> None:
         next(each for each in (self._with_slot, self.without_slot, self._members) if run in each).remove(run)
-        if run.memory.outcome is None:
+        if run.state.outcome is None:
             # The run keeps its temporary resources. Each later backup would add more, and stop for the same reason.
             self._waiting = [each for each in self._waiting if each.is_canceled or not self._repeats(each, run)]
 
@@ -146,17 +146,17 @@ class _RunScheduler:
         return run.is_backup and bool(run.raw["spec"] == other.raw["spec"])
 
 
-def _cleanup_seconds(memory: Memory, now: datetime) -> float:
+def _cleanup_seconds(state: RunState, now: datetime) -> float:
     """Return how long the run has been cleaning up. It is absolute, so that a clock set back cannot prolong that."""
-    return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
+    return 0.0 if state.outcome is None else abs((now - state.outcome.at).total_seconds())
 
 
 def _is_flattening(run: FileRecords) -> bool:
-    return run.has_ended and intents.has_delta_snapshot(run.memory) and not is_cleanup_failing(run.memory)
+    return run.has_ended and intents.has_delta_snapshot(run.state) and not is_cleanup_failing(run.state)
 
 
 def _is_needed_by_set(run: FileRecords) -> bool:
-    state = cast(BackupMemory, run.memory).set
+    state = cast(BackupState, run.state).set
     return state is None or state.stage is not SetStage.DONE
 
 
@@ -185,7 +185,7 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
     with closing(jobs):
         location = describe_connection(site.connection)
         contexts = {
-            run: replace(_build_context(site, jobs, run, sets), ask_quota=partial(quota.ask, run), whereabouts=location)
+            run: replace(_build_context(site, jobs, run, sets), ask_quota=partial(quota.ask, run), location=location)
             for run in runs
         }
         for run in scheduler.advance(clock.now()):
@@ -220,7 +220,7 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
                     jobs.forget(run)
                     scheduler.leave(run)
                 else:
-                    if run in scheduler.without_slot and current_delay(run.memory):
+                    if run in scheduler.without_slot and current_delay(run.state):
                         seconds = max(seconds, SLOW_POLL_SECONDS)
                     due_at[run] = time.monotonic() + seconds
             yield
@@ -233,16 +233,16 @@ def _send_heartbeats(bank: StoredBank, runs: Sequence[FileRecords]) -> None:
     """Show that these backups still need their resources. One that waits for a slot or for quota sends no heartbeat
     itself, and the member of a set does not even have a session then."""
     for run in runs:
-        memory = run.memory
-        if run.is_backup and memory.backup_id and memory.outcome is None and intents.has_created(memory):
+        state = run.state
+        if run.is_backup and state.backup_id and state.outcome is None and intents.has_created(state):
             with suppress(CinderbankError):  # the backups themselves report a bank that fails
-                bank.heartbeat(memory.backup_id)
+                bank.heartbeat(state.backup_id)
 
 
 def _reserve_quota(quota: Reservations[FileRecords], run: FileRecords, context: ReconcileContext) -> None:
     record: Any = run.record()
     standings, now = backup_quota_states if run.is_backup else restore_quota_states, context.clock.now()
-    quota.see(run, standings(record.request, record.memory, now, context.project), now)
+    quota.see(run, standings(record.request, record.state, now, context.project), now)
 
 
 def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords, sets: SetIndex) -> ReconcileContext:
@@ -262,7 +262,7 @@ def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords
         # The user holds the key, so it needs no protection from the user's own clouds.yaml.
         ceph=(lambda writes: (ceph.access,)) if ceph else None,
         nova=lambda: OpenStackNova(site.connection),
-        claims=cast(Pvcs, None),  # `parse_request` refuses PVCs and hooks
+        pvcs=cast(Pvcs, None),  # `parse_request` refuses PVCs and hooks
         hooks=cast(Hooks, None),
         sets=SetView(sets, _key_of(run)),
     )
@@ -277,10 +277,10 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, owner: str, *, f
         request = replace(record.request, maker_tags={PROJECT_TAG: context.project, **size}, owner=owner)
         record = replace(record, request=request)
     if forgets_failures:
-        fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
-        record = replace(record, memory=fresh)
+        fresh = replace(record.state, failures=0, next_try_at=None, delay=None, cloud=context.location or None)
+        record = replace(record, state=fresh)
     result = reconcile_run(kind, record, context)
-    memory, error = result.memory, result.memory.last_error
+    state, error = result.state, result.state.last_error
     if result.error is not None and result.error.reason == NOT_WRITTEN:
         raise result.error
     if isinstance(result.error, BrokenInvariant):
@@ -289,30 +289,30 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, owner: str, *, f
         # A request without a response may still take effect for an hour, and deleting the snapshot of a delta restore
         # may take as long. Later commands check both.
         return None if result.error or result.step == "Wait" else result.requeue_after_seconds
-    is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
-    now, cause = context.clock.now(), current_delay(memory)
-    may_wait = is_under_way if memory.outcome is None else _cleanup_seconds(memory, now) < CLEAN_UP_SECONDS
-    if cause is not None and is_long_delayed(memory) and not may_wait:
+    is_under_way = state.outcome is None and not run.is_canceled and intents.has_created(state)
+    now, cause = context.clock.now(), current_delay(state)
+    may_wait = is_under_way if state.outcome is None else _cleanup_seconds(state, now) < CLEAN_UP_SECONDS
+    if cause is not None and is_long_delayed(state) and not may_wait:
         return _fail_or_stop(run, result, RunOutcome(Phase.FAILED, cause.reason, cause.message, now))
-    if error is None or not memory.failures:
+    if error is None or not state.failures:
         return result.requeue_after_seconds
     # A long attempt resets the count of failures, so the time without progress counts too.
-    has_waited = memory.failures >= MAX_TRIES or is_long_delayed(memory)
+    has_waited = state.failures >= MAX_TRIES or is_long_delayed(state)
     if is_under_way and run.is_backup and error.reason == BANK_FULL and has_waited:
-        run.remember(with_outcome(memory, RunOutcome(Phase.FAILED, error.reason, error.message, now)), result.report)
+        run.remember(with_outcome(state, RunOutcome(Phase.FAILED, error.reason, error.message, now)), result.report)
         return 0.0
-    is_transient = not needs_human(error.reason, retryable=error.retryable)
+    is_transient = not requires_user(error.reason, retryable=error.retryable)
     is_transient |= run.is_backup and error.reason == QUOTA_TOO_SMALL
     # The bank has answered when the command opened it, so its endpoint is right.
-    waits_for_bank = error.reason == "BankUnavailable" and not run.is_canceled and not is_long_delayed(memory)
-    if is_transient and (is_under_way or waits_for_bank or memory.failures < MAX_TRIES):
+    waits_for_bank = error.reason == "BankUnavailable" and not run.is_canceled and not is_long_delayed(state)
+    if is_transient and (is_under_way or waits_for_bank or state.failures < MAX_TRIES):
         return result.requeue_after_seconds
     return _fail_or_stop(run, result, RunOutcome(Phase.FAILED, error.reason, error.message, error.at))
 
 
 def _fail_or_stop(run: FileRecords, result: ReconcileResult, failure: RunOutcome) -> float | None:
     """Fail a run that has no outcome or transfer yet, and return 0 to clean it up. Return None to stop any other."""
-    if result.memory.outcome is not None or result.memory.transfer_attempt:
+    if result.state.outcome is not None or result.state.transfer_attempt:
         return None
-    run.remember(with_outcome(result.memory, failure), result.report)
+    run.remember(with_outcome(result.state, failure), result.report)
     return 0.0

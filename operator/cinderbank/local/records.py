@@ -26,7 +26,7 @@ from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, Phase, Record, Request, RunIdentity, RunReport
+from cinderbank.runs.state import Phase, Record, Request, RunIdentity, RunReport, RunState
 from cinderbank.runs.volume_properties import NOT_BACKED_UP
 
 Raw = dict[str, Any]
@@ -84,12 +84,12 @@ class FileRecords:
         self.server_id: str = raw["spec"]["server"]["id"] if self.set_name else ""
 
     @property
-    def memory(self) -> Memory:
+    def state(self) -> RunState:
         return self._model.remembered(self.raw["status"])
 
     @property
     def has_ended(self) -> bool:
-        return (outcome := self.memory.outcome) is not None and outcome.final
+        return (outcome := self.state.outcome) is not None and outcome.final
 
     @property
     def is_canceled(self) -> bool:
@@ -99,7 +99,7 @@ class FileRecords:
     def is_over(self) -> bool:
         """True if no command may reuse this run as its own result. A completed restore is reusable until it is retired,
         because repeating it would create a second volume."""
-        outcome = self.memory.outcome
+        outcome = self.state.outcome
         is_spent = outcome is not None and (self.is_backup or outcome.phase is not Phase.COMPLETED)
         return is_spent or self.is_canceled or "retired" in self.raw
 
@@ -108,11 +108,11 @@ class FileRecords:
         return is_same and not self.is_over
 
     def is_fresh(self, now: datetime) -> bool:
-        started_at = self.memory.started_at
+        started_at = self.state.started_at
         return started_at is None or abs(now - started_at) <= MAX_FRESH_AGE
 
     def cancel(self) -> None:
-        if self.memory.outcome is None:
+        if self.state.outcome is None:
             self.write(spec=self.raw["spec"] | {"cancel": True})
 
     def use_ceph(self, files: CephFiles) -> None:
@@ -124,16 +124,16 @@ class FileRecords:
         metadata = self.raw["metadata"]
         has_finalizer = bool(metadata.get("finalizers"))
         identity = RunIdentity(NAMESPACE, metadata["name"], metadata["uid"], 1, has_finalizer=has_finalizer)
-        return Record(identity, parse_request(self.raw), self.memory)
+        return Record(identity, parse_request(self.raw), self.state)
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
-        self.write(status=self._build_status(memory, report))
+    def remember(self, state: RunState, report: RunReport) -> None:
+        self.write(status=self._build_status(state, report))
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
-        if memory == self.memory:  # the report is never read back
-            self.raw = self.raw | {"status": self._build_status(memory, report)}
+    def publish(self, state: RunState, report: RunReport) -> None:
+        if state == self.state:  # the report is never read back
+            self.raw = self.raw | {"status": self._build_status(state, report)}
         else:
-            self.remember(memory, report)
+            self.remember(state, report)
 
     def add_finalizer(self) -> None:
         self.write(metadata=self.raw["metadata"] | {"finalizers": [FINALIZER]})
@@ -146,8 +146,8 @@ class FileRecords:
         if self.is_backup and reason in (NOT_DESCRIBED, NOT_BACKED_UP):
             self.omissions[reason] = message
 
-    def _build_status(self, memory: Memory, report: RunReport) -> Raw:
-        return self._model.of(memory, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()
+    def _build_status(self, state: RunState, report: RunReport) -> Raw:
+        return self._model.of(state, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()
 
     def write(self, **changes: object) -> None:
         """Replace the file, atomically and durably. Raises Unavailable."""
@@ -272,7 +272,7 @@ class RunFolder:
         cloud resources, for clean-up only."""
         with self._lock_and_list():
             for run in runs:
-                if intents.has_cleaned_up(run.memory) and not intents.has_lost(run.memory):
+                if intents.has_cleaned_up(run.state) and not intents.has_lost(run.state):
                     shutil.rmtree(run.folder)
                 else:
                     run.write(retired=True)
@@ -311,7 +311,7 @@ class RunFolder:
 def _cancel_unless_begun(outdated: Sequence[FileRecords]) -> None:
     """A backup without a snapshot or an image has no data that its successor lacks."""
     for run in outdated:
-        if not (intents.has_created(run.memory) or intents.find(run.memory, intents.SNAPSHOT)):
+        if not (intents.has_created(run.state) or intents.find(run.state, intents.SNAPSHOT)):
             run.cancel()
 
 

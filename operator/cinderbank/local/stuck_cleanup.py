@@ -18,7 +18,7 @@ def find_blocking_backups(runs: Iterable[FileRecords], cinder: Cinder) -> list[F
     leftovers: dict[VolumeId, list[QuotaNeed]] = {}
     for run in (each for each in runs if each.is_backup and each.is_over and not each.has_ended):
         kinds = {each.kind for each in VolumeBackup(run.raw).status.temporaries} & {"snapshot", "volume"}
-        if kinds and (volume := run.memory.source) is not None:
+        if kinds and (volume := run.state.source) is not None:
             stuck.append((volume.id, run))
             leftovers.setdefault(volume.id, []).append(quota_held_by(volume, kinds))
     if stuck:

@@ -20,7 +20,7 @@ from cinderbank.facts import VolumeId
 from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
 from cinderbank.policy.retention import RetentionRules, evaluate_retention
 from cinderbank.policy.schedule import RunRules
-from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, child_name, read_run_label
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, RetryAttempt, child_name, read_run_label
 from cinderbank.ports.bank import BackupProvenance
 
 _CHILD_NAME = re.compile(r"(.+)-[0-9a-f]{8}-[0-9a-f]{4}-[0-9]{14}")
@@ -60,21 +60,21 @@ class PolicyIdentity:
 
     def is_next_door(self, made: BackupProvenance) -> bool:
         """Return True if the backup is of a PVC in another namespace."""
-        return made.claim.partition("/")[0] not in ("", self.namespace)
+        return made.pvc.partition("/")[0] not in ("", self.namespace)
 
 
 @dataclass(frozen=True, slots=True)
 class OrphanedBackups:
     """The backups of a policy that have no VolumeBackup."""
 
-    ours: Sequence[Child] = ()
+    ours: Sequence[PolicyBackup] = ()
     """The proven backups, as the VolumeBackups that would represent them. `uid` is the backup ID."""
     unproven: int = 0
 
 
 def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[BackupProvenance]) -> OrphanedBackups:
     """Return the backups in `found` that provably belong to the policy, and count the doubtful ones."""
-    ours, unproven = list[Child](), 0
+    ours, unproven = list[PolicyBackup](), 0
     for backup in found:
         run_at, volume_id = _parse_run_time(backup.name[-14:]), backup.volume_id
         if backup.namespace not in ("", owner.namespace) or (backup.is_tagged and not backup.run):
@@ -82,12 +82,12 @@ def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[Back
         if run_at is None or backup.name != child_name(owner.name, volume_id, run_at):
             unproven += not backup.is_tagged and backup.name in ("", owner.backup_name) and volume_id in owner.volumes
         elif backup.namespace or owner.has_volume_of(backup):
-            orphan = Child(
+            orphan = PolicyBackup(
                 name=backup.name,
                 uid=backup.backup_id,
                 volume_id=volume_id,
                 run_at=run_at,
-                state=ChildState.GOOD,
+                state=PolicyBackupState.GOOD,
                 point_at=max(run_at, backup.snapshot_at),
                 stored=(site, backup.backup_id),
                 attempt=_parse_attempt(backup.run),
@@ -104,8 +104,8 @@ def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[Back
 
 def find_probably_held(
     retention: RetentionRules,
-    left: Sequence[Child],
-    children: Iterable[Child],
+    left: Sequence[PolicyBackup],
+    children: Iterable[PolicyBackup],
     zone: ZoneInfo,
     clusters: Iterable[ClusterRules] = (),
 ) -> set[str]:
@@ -121,7 +121,7 @@ def find_probably_held(
     return {it.child.name for it in verdicts if not it.kept} & {it.name for it in left}
 
 
-def previous_owner_deadline(rules: RunRules, backups: Iterable[Child]) -> datetime | None:
+def previous_owner_deadline(rules: RunRules, backups: Iterable[PolicyBackup]) -> datetime | None:
     """Return the time by which the writer of the adopted backups has missed a full run, unless it writes a newer one.
     Until then it may be a live cluster that relies on them. None if no backup is adopted."""
     last = max((each.run_at for each in backups if each.is_adopted), default=None)
@@ -158,8 +158,8 @@ def find_predecessor(
     None if this namespace has made one since: a user who deletes and reapplies the object wants a new backup."""
 
     def is_of_source(backup: BackupProvenance) -> bool:
-        if request.claim_name is not None:
-            return backup.claim == f"{home.name}/{request.claim_name}"
+        if request.pvc_name is not None:
+            return backup.pvc == f"{home.name}/{request.pvc_name}"
         return backup.volume_id == request.volume_id or backup.volume_name == request.volume_name
 
     same_name = [

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from cinderbank.policy.volume_selection import Child
+from cinderbank.policy.volume_selection import PolicyBackup
 
 CLOCK_TOLERANCE = timedelta(minutes=5)
 """The clocks of two nodes may differ by this much, without either of them counting as wrong."""
@@ -19,13 +19,13 @@ def is_in_future(at: datetime, now: datetime) -> bool:
     return at - now > CLOCK_TOLERANCE
 
 
-def with_plausible_times(children: Iterable[Child], now: datetime) -> tuple[Child, ...]:
+def with_plausible_times(children: Iterable[PolicyBackup], now: datetime) -> tuple[PolicyBackup, ...]:
     """Return the backups or drills with corrected times. `Child.as_recorded` gives the original of each."""
     recorded = tuple(children)
     return tuple(_corrected(each, recorded, now) for each in recorded)
 
 
-def _corrected(child: Child, siblings: Sequence[Child], now: datetime) -> Child:
+def _corrected(child: PolicyBackup, siblings: Sequence[PolicyBackup], now: datetime) -> PolicyBackup:
     if _is_misdated(child, now):
         point_at = _earliest_witness(child, now) or _time_by_run_number(child, siblings, now)
         if point_at is None:
@@ -37,19 +37,19 @@ def _corrected(child: Child, siblings: Sequence[Child], now: datetime) -> Child:
     return child
 
 
-def _is_misdated(child: Child, now: datetime) -> bool:
+def _is_misdated(child: PolicyBackup, now: datetime) -> bool:
     # A policy creates no object before its run. The API server's clock proves that also after the false date.
     has_run_after_creation = child.created_at is not None and is_in_future(child.run_at, child.created_at)
     return is_in_future(child.point_at, now) or (has_run_after_creation and child.point_at >= child.run_at)
 
 
-def _earliest_witness(child: Child, now: datetime) -> datetime | None:
+def _earliest_witness(child: PolicyBackup, now: datetime) -> datetime | None:
     """Return the time by the clock of the cloud or the API server. The earlier one never makes old data look new."""
     times = [each for each in (child.snapshot_at, child.created_at) if each is not None]
     return min((each for each in times if not is_in_future(each, now)), default=None)
 
 
-def _time_by_run_number(child: Child, siblings: Sequence[Child], now: datetime) -> datetime | None:
+def _time_by_run_number(child: PolicyBackup, siblings: Sequence[PolicyBackup], now: datetime) -> datetime | None:
     """Return the earliest possible time of a backup for which all clocks were ahead, once a later run has shown that."""
     others = [each for each in siblings if each.volume_id == child.volume_id and not _is_misdated(each, now)]
     if all(each.run_number <= child.run_number for each in others):

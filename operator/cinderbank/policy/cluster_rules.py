@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.policy.consistency_groups import Lineages
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups, evaluate_retention
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,19 +25,19 @@ class ClusterRules:
 
 
 def kept_by_clusters(
-    clusters: Iterable[ClusterRules], children: Collection[Child], lines: Lineages
+    clusters: Iterable[ClusterRules], children: Collection[PolicyBackup], lineages: Lineages
 ) -> dict[str, RetentionReason]:
-    """Return the backups that the default policy would keep if it had made them, by name. `lines` are the lineages as
+    """Return the backups that the default policy would keep if it had made them, by name. `lineages` are the lineages as
     the team's policy sees them."""
     kept: dict[str, RetentionReason] = {}
     for cluster in clusters:
         # A backup in another bank must not fill a period of this one.
         in_bank = [each for each in children if each.bank == cluster.bank]
-        lineages = lines if cluster.includes_replaced else {each: each for each in lines}
+        counted = lineages if cluster.includes_replaced else {each: each for each in lineages}
         # The team's policy decides about adopted backups, and protects its recent unscheduled ones.
         rules = replace(cluster.rules, prunes_adopted=True, has_schedule=False)
-        needed = backups_in_kept_groups(rules, in_bank, cluster.zone, lineages)
-        for verdict in evaluate_retention(rules, in_bank, cluster.zone, needed=needed, lines=lineages):
-            if verdict.child.state is ChildState.GOOD and not verdict.is_due_for_deletion:
+        needed = backups_in_kept_groups(rules, in_bank, cluster.zone, counted)
+        for verdict in evaluate_retention(rules, in_bank, cluster.zone, needed=needed, lineages=counted):
+            if verdict.child.state is PolicyBackupState.GOOD and not verdict.is_due_for_deletion:
                 kept[verdict.child.name] = RetentionReason.CLUSTER_RULES
     return kept

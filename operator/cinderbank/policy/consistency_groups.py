@@ -33,7 +33,7 @@ from itertools import groupby
 from cinderbank.bank.catalog.runs import ExpectedVolumes, Run, is_complete
 from cinderbank.facts import VolumeId
 from cinderbank.lineage import SET_TAG, is_root_disk_id, run_from_tags
-from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, newest_good_backups
 
 Lineages = Mapping[VolumeId, VolumeId]
 """Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it.
@@ -62,12 +62,12 @@ class ConsistencyGroup:
     """Good backups of one run, of which none is missing."""
 
     kind: GroupKind
-    members: Sequence[Child]
-    head: Child
+    members: Sequence[PolicyBackup]
+    head: PolicyBackup
     """The representative for retention: a member with a hold if there is one, else the one with the last snapshot."""
 
 
-def complete_groups(children: Iterable[Child], lines: Lineages) -> list[ConsistencyGroup]:
+def complete_groups(children: Iterable[PolicyBackup], lineages: Lineages) -> list[ConsistencyGroup]:
     """Return the complete groups of every kind that occurs, the newest run first."""
     backups = sorted(children, key=lambda each: each.run_at)
     kinds = _applicable_kinds(backups)
@@ -75,14 +75,14 @@ def complete_groups(children: Iterable[Child], lines: Lineages) -> list[Consiste
     lineages_so_far: set[VolumeId] = set()
     for _, with_same_time in groupby(backups, key=lambda each: each.run_at):
         attempt = list(with_same_time)
-        lineages_so_far |= _lineages_of(attempt, lines)
-        good = {each.volume_id: each for each in attempt if each.state is ChildState.GOOD}
+        lineages_so_far |= _lineages_of(attempt, lineages)
+        good = {each.volume_id: each for each in attempt if each.state is PolicyBackupState.GOOD}
         sets = _complete_sets(good.values())
         groups += _groups_of_one_backup(good.values(), kinds)
         groups += _complete_servers(good)
         groups += _complete_pods(good.values())
         groups += sets
-        if _is_complete_attempt(attempt, sets, lineages_so_far, lines):
+        if _is_complete_attempt(attempt, sets, lineages_so_far, lineages):
             groups += _groups_of_complete_attempt(attempt, kinds)
     groups += _restorable_runs(backups)
     if GroupKind.TOGETHER in kinds:
@@ -92,7 +92,7 @@ def complete_groups(children: Iterable[Child], lines: Lineages) -> list[Consiste
     return groups
 
 
-def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
+def _applicable_kinds(children: Sequence[PolicyBackup]) -> set[GroupKind]:
     """Leave out the kinds in which every backup would be a group alone."""
     found = {GroupKind.SET, GroupKind.RUN}
     if any(each.server_volumes for each in children):
@@ -108,7 +108,7 @@ def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
     return found
 
 
-def _kinds_that_bind(child: Child) -> list[GroupKind]:
+def _kinds_that_bind(child: PolicyBackup) -> list[GroupKind]:
     """Return the kinds of the groups whose other volumes this backup needs."""
     applies = {
         GroupKind.SERVER: bool(child.server_volumes),
@@ -136,7 +136,9 @@ def _is_taken_together(group: ConsistencyGroup) -> bool:
     return group.kind in _kinds_that_bind(group.head)
 
 
-def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKind]) -> Iterator[ConsistencyGroup]:
+def _groups_of_one_backup(
+    good: Iterable[PolicyBackup], applicable: Collection[GroupKind]
+) -> Iterator[ConsistencyGroup]:
     for child in good:
         kinds = []
         if not child.server_volumes:
@@ -154,7 +156,7 @@ def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKin
         yield from (_make_group(kind, (child,)) for kind in kinds if kind in applicable)
 
 
-def _complete_servers(good: Mapping[VolumeId, Child]) -> Iterator[ConsistencyGroup]:
+def _complete_servers(good: Mapping[VolumeId, PolicyBackup]) -> Iterator[ConsistencyGroup]:
     servers = dict.fromkeys(each.server_volumes for each in good.values() if each.server_volumes)
     for volumes in servers:
         members = [good[each] for each in volumes if each in good]
@@ -162,8 +164,8 @@ def _complete_servers(good: Mapping[VolumeId, Child]) -> Iterator[ConsistencyGro
             yield _make_group(GroupKind.SERVER, members)
 
 
-def _complete_pods(good: Iterable[Child]) -> Iterator[ConsistencyGroup]:
-    pods: dict[tuple[str, int], list[Child]] = defaultdict(list)
+def _complete_pods(good: Iterable[PolicyBackup]) -> Iterator[ConsistencyGroup]:
+    pods: dict[tuple[str, int], list[PolicyBackup]] = defaultdict(list)
     for child in good:
         if child.pod_group is not None:
             pods[child.pod_group.name, child.pod_group.size].append(child)
@@ -172,8 +174,8 @@ def _complete_pods(good: Iterable[Child]) -> Iterator[ConsistencyGroup]:
             yield _make_group(GroupKind.POD, members)
 
 
-def _complete_sets(good: Iterable[Child]) -> list[ConsistencyGroup]:
-    sets: dict[str, list[Child]] = defaultdict(list)
+def _complete_sets(good: Iterable[PolicyBackup]) -> list[ConsistencyGroup]:
+    sets: dict[str, list[PolicyBackup]] = defaultdict(list)
     for child in good:
         sets[child.set_name or child.name].append(child)
     complete = []
@@ -185,20 +187,25 @@ def _complete_sets(good: Iterable[Child]) -> list[ConsistencyGroup]:
 
 
 def _is_complete_attempt(
-    attempt: Sequence[Child], sets: Iterable[ConsistencyGroup], lineages_so_far: Collection[VolumeId], lines: Lineages
+    attempt: Sequence[PolicyBackup],
+    sets: Iterable[ConsistencyGroup],
+    lineages_so_far: Collection[VolumeId],
+    lineages: Lineages,
 ) -> bool:
     """Return True if each backup of the attempt is in a complete set, and so is good, and no volume was skipped.
     This does not use `run_size`, so it also covers the backups of version 0.4.0 and earlier."""
-    usable: list[Child] = []
+    usable: list[PolicyBackup] = []
     for each in sets:
         usable += each.members
     has_all_it_began = is_complete(ExpectedVolumes(count=len(attempt)), _volumes_of(usable))
     # A skipped volume has no object. Only its backup in an earlier attempt, in any state, shows that it is missing.
-    has_skipped_none = is_complete(ExpectedVolumes(ids=lineages_so_far), _lineages_of(usable, lines))
+    has_skipped_none = is_complete(ExpectedVolumes(ids=lineages_so_far), _lineages_of(usable, lineages))
     return has_all_it_began and has_skipped_none
 
 
-def _groups_of_complete_attempt(attempt: Sequence[Child], applicable: Collection[GroupKind]) -> list[ConsistencyGroup]:
+def _groups_of_complete_attempt(
+    attempt: Sequence[PolicyBackup], applicable: Collection[GroupKind]
+) -> list[ConsistencyGroup]:
     kinds = [GroupKind.RUN]
     if any(each.has_hooks for each in attempt):
         kinds.append(GroupKind.HOOKS)
@@ -207,12 +214,12 @@ def _groups_of_complete_attempt(attempt: Sequence[Child], applicable: Collection
     return [_make_group(kind, attempt) for kind in kinds if kind in applicable]
 
 
-def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup]:
+def _restorable_runs(oldest_first: Iterable[PolicyBackup]) -> Iterator[ConsistencyGroup]:
     """Yield the runs that have good backups of `run_size` volumes. Repeats count towards their run, unless the policy
     has hooks or spec.group: then one attempt must have all. Without a recorded size, only the other kinds apply."""
-    units: dict[Hashable, dict[tuple[str, Run], Child]] = defaultdict(dict)
+    units: dict[Hashable, dict[tuple[str, Run], PolicyBackup]] = defaultdict(dict)
     for child in oldest_first:
-        if child.state is ChildState.GOOD and child.run_size:
+        if child.state is PolicyBackupState.GOOD and child.run_size:
             for run in _runs_of(child):
                 units[run.unit][child.volume_id, run] = child
     for unit in units.values():
@@ -226,7 +233,7 @@ def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup
                 yield _make_group(GroupKind.STAND_IN, members)
 
 
-def _runs_of(child: Child) -> Iterator[Run]:
+def _runs_of(child: PolicyBackup) -> Iterator[Run]:
     group = "policy" if child.has_hooks or child.has_volume_group else ""
     in_run = Run(str(child.run_at), str(child.first_run_at), group=group, size=child.run_size)
     yield in_run
@@ -235,29 +242,29 @@ def _runs_of(child: Child) -> Iterator[Run]:
         yield replace(in_run, group=f"policy/{child.stand_in.policy}", group_size=child.stand_in.size)
 
 
-def _make_group(kind: GroupKind, members: Sequence[Child]) -> ConsistencyGroup:
+def _make_group(kind: GroupKind, members: Sequence[PolicyBackup]) -> ConsistencyGroup:
     head = max(members, key=lambda each: (each.hold, each.point_at, each.name))
     return ConsistencyGroup(kind, members, head)
 
 
-def _volumes_of(backups: Iterable[Child]) -> list[VolumeId]:
+def _volumes_of(backups: Iterable[PolicyBackup]) -> list[VolumeId]:
     return [each.volume_id for each in backups]
 
 
-def _lineages_of(backups: Iterable[Child], lines: Lineages) -> set[VolumeId]:
-    return {lines[each.volume_id] for each in backups if each.volume_id in lines}
+def _lineages_of(backups: Iterable[PolicyBackup], lineages: Lineages) -> set[VolumeId]:
+    return {lineages[each.volume_id] for each in backups if each.volume_id in lineages}
 
 
 def group_histories(
-    groups: Iterable[ConsistencyGroup], lines: Lineages
+    groups: Iterable[ConsistencyGroup], lineages: Lineages
 ) -> dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]]:
-    """Return the groups of each kind and lineage (`lines`): one per attempt, in the given order."""
+    """Return the groups of each kind and lineage (`lineages`): one per attempt, in the given order."""
     found: dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
-            if member.volume_id not in lines:
+            if member.volume_id not in lineages:
                 continue
-            history = found[group.kind, lines[member.volume_id]]
+            history = found[group.kind, lineages[member.volume_id]]
             # A multi-attach volume is in two groups of one run, which must count once for the keep rules.
             has_this_run = bool(history) and history[-1].head.run_at == member.run_at
             if not has_this_run:
@@ -265,10 +272,10 @@ def group_histories(
     return found
 
 
-def server_histories(groups: Iterable[ConsistencyGroup], lines: Lineages) -> list[list[ConsistencyGroup]]:
+def server_histories(groups: Iterable[ConsistencyGroup], lineages: Lineages) -> list[list[ConsistencyGroup]]:
     """Return the groups of each server, one per attempt, in the given order. A group is omitted only when restored volumes
-    have replaced all its volumes in their lineages (`lines`), not when another server has the volumes."""
-    replaced = {volume_id for volume_id, lineage in lines.items() if lineage != volume_id}
+    have replaced all its volumes in their lineages (`lineages`), not when another server has the volumes."""
+    replaced = {volume_id for volume_id, lineage in lineages.items() if lineage != volume_id}
     found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)
     for group in groups:
         if group.kind is not GroupKind.SERVER or replaced.issuperset(_volumes_of(group.members)):
@@ -279,22 +286,24 @@ def server_histories(groups: Iterable[ConsistencyGroup], lines: Lineages) -> lis
     return [list(runs.values()) for runs in found.values()]
 
 
-def newest_group_members(children: Iterable[Child], lines: Lineages, volumes: Collection[VolumeId]) -> list[Child]:
+def newest_group_members(
+    children: Iterable[PolicyBackup], lineages: Lineages, volumes: Collection[VolumeId]
+) -> list[PolicyBackup]:
     """Return the backups in the newest complete groups of `volumes`. Retention relies on them to delete older ones."""
-    wanted = {lines.get(each) for each in volumes}
-    histories = group_histories(complete_groups(children, lines), lines)
+    wanted = {lineages.get(each) for each in volumes}
+    histories = group_histories(complete_groups(children, lineages), lineages)
     newest = dict.fromkeys(history[0] for (_, lineage), history in histories.items() if lineage in wanted)
-    members: dict[str, Child] = {}
+    members: dict[str, PolicyBackup] = {}
     for group in newest:
         members.update((each.name, each) for each in group.members)
     return list(members.values())
 
 
-def recovery_points(children: Iterable[Child], lines: Lineages) -> dict[VolumeId, Child]:
+def recovery_points(children: Iterable[PolicyBackup], lineages: Lineages) -> dict[VolumeId, PolicyBackup]:
     """Return each volume's newest good backup whose groups of a server, of a Pod and of hooks are complete."""
     backups = list(children)
     kinds = _applicable_kinds(backups).intersection(INTERDEPENDENT_KINDS)
-    groups = complete_groups(backups, lines) if kinds else []
+    groups = complete_groups(backups, lineages) if kinds else []
     for kind in kinds:
         in_complete_group = names_in_groups(groups, kind)
         backups = [each for each in backups if each.name in in_complete_group]

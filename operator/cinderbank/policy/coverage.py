@@ -19,30 +19,30 @@ from datetime import datetime
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.lineage import ORIGIN, RESTORE_UID, RESTORED_FROM
 from cinderbank.policy.consistency_groups import Lineages
-from cinderbank.policy.volume_selection import Child, Selection, VolumeIdentity, identity_of, protectable_ids
+from cinderbank.policy.volume_selection import PolicyBackup, Selection, VolumeIdentity, identity_of, protectable_ids
 
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    lines: Lineages = field(default_factory=dict)
+    lineages: Lineages = field(default_factory=dict)
     """The lineages of the volumes to which retention applies."""
     lost: tuple[VolumeFacts, ...] = ()
     released: frozenset[VolumeId] = frozenset()
     """Volumes that were deselected or replaced. Must be persisted: nothing else distinguishes them from lost ones."""
-    claims: Mapping[VolumeId, str] = field(default_factory=dict)
+    pvcs: Mapping[VolumeId, str] = field(default_factory=dict)
     """The PVC of each bound volume, as namespace/name."""
 
     @property
     def watched(self) -> Lineages:
         """Return the lineages including the lost volumes, whose last groups must stay complete."""
-        return {**self.lines, **{each.id: each.id for each in self.lost}}
+        return {**self.lineages, **{each.id: each.id for each in self.lost}}
 
 
 def evaluate_coverage(
     volumes: Sequence[VolumeFacts],
     selection: Selection,
-    children: Sequence[Child],
-    claims: Mapping[VolumeId, str],
+    children: Sequence[PolicyBackup],
+    pvcs: Mapping[VolumeId, str],
     listed: Collection[VolumeId],
     released: Collection[VolumeId],
     *,
@@ -52,9 +52,9 @@ def evaluate_coverage(
     are the volumes that the status names as selected or lost; they may have no backup."""
     usable, selected = protectable_ids(volumes), {it.id for it in selection.volumes}
     present = {it.id: it for it in volumes if it.id in usable}
-    identities, last_run = _identities_and_last_runs(children, listed, present, claims)
+    identities, last_run = _identities_and_last_runs(children, listed, present, pvcs)
     first_run = {it.volume_id: it.began_at for it in sorted(children, key=lambda c: c.run_order, reverse=True)}
-    bound = {pvc: volume_id for volume_id, pvc in claims.items()}
+    bound = {pvc: volume_id for volume_id, pvc in pvcs.items()}
     restored: dict[str, list[VolumeFacts]] = defaultdict(list)
     for volume in present.values():
         for source in {volume.metadata[mark] for mark in (ORIGIN, RESTORED_FROM) if mark in volume.metadata}:
@@ -67,15 +67,15 @@ def evaluate_coverage(
 
     lineages, wanted = {it: it for it in selected}, set[VolumeId]()
     for volume_id, identity in identities.items():
-        in_pvc = bound.get(identity.claim)
+        in_pvc = bound.get(identity.pvc)
         if in_pvc is not None and volume_id not in released:
             wanted.add(in_pvc)
         if volume_id in selected:
             continue
         related = {it.id: it for source in (identity.origin, volume_id) for it in restored.get(source, ())}
         # A volume that is still bound to a PVC is in use, even if it has restored copies.
-        copies = [] if volume_id in claims else [it for it in related.values() if it.id != volume_id]
-        new_ids = [it.id for it in copies if it.id in selected and identity.is_called(_current_identity(it, claims))]
+        copies = [] if volume_id in pvcs else [it for it in related.values() if it.id != volume_id]
+        new_ids = [it.id for it in copies if it.id in selected and identity.is_called(_current_identity(it, pvcs))]
         is_idle = volume_id not in present or present[volume_id].status == "available"
         at, new_id = (
             last_run.get(volume_id),
@@ -88,7 +88,7 @@ def evaluate_coverage(
         is_replaced = new_id is not None or in_pvc not in (None, volume_id) or (is_idle and bool(later & selected))
         # An undo has rebound the PVC to the source of this restored volume, before this volume had a backup.
         parent = present[volume_id].metadata.get(RESTORED_FROM) if volume_id in present else None
-        is_undone = at is None and is_idle and volume_id not in claims and parent in selected and parent in claims
+        is_undone = at is None and is_idle and volume_id not in pvcs and parent in selected and parent in pvcs
         if is_replaced or is_undone or volume_id in released:
             continue
         if volume_id in present:
@@ -99,7 +99,7 @@ def evaluate_coverage(
         same_name = {
             it.id
             for it in candidates
-            if _has_same_name(identity, _current_identity(it, claims)) and (it.id in later or not identity.claim)
+            if _has_same_name(identity, _current_identity(it, pvcs)) and (it.id in later or not identity.pvc)
         }
         if not same_name & selected:
             wanted |= same_name
@@ -107,16 +107,16 @@ def evaluate_coverage(
     unselected = (wanted | identities.keys()) - selected
     lost = (wanted & unselected & usable).difference(released, selection.excluded)
     now_released = frozenset(it for it in unselected - lost if it in present or it in released)
-    return Coverage(lineages, tuple(present[it] for it in sorted(lost)), now_released, claims)
+    return Coverage(lineages, tuple(present[it] for it in sorted(lost)), now_released, pvcs)
 
 
 def _has_same_name(one: VolumeIdentity, other: VolumeIdentity) -> bool:
     """Return True if both have the same PVC or name, or both have neither, like the volumes that Nova creates."""
-    return one.is_called(other) or not any((one.name, one.claim, other.name, other.claim))
+    return one.is_called(other) or not any((one.name, one.pvc, other.name, other.pvc))
 
 
 def _identities_and_last_runs(
-    children: Iterable[Child],
+    children: Iterable[PolicyBackup],
     listed: Collection[VolumeId],
     present: Mapping[VolumeId, VolumeFacts],
     pvcs: Mapping[VolumeId, str],

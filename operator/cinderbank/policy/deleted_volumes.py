@@ -11,7 +11,13 @@ from datetime import datetime, timedelta
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.schedule import CronSchedule
-from cinderbank.policy.volume_selection import Child, VolumeIdentity, identity_of, newest_good_backups, protectable_ids
+from cinderbank.policy.volume_selection import (
+    PolicyBackup,
+    VolumeIdentity,
+    identity_of,
+    newest_good_backups,
+    protectable_ids,
+)
 
 MAX_OBSERVATION_GAP = timedelta(days=1)
 
@@ -31,18 +37,18 @@ def expired_volumes(
 
 
 def expiry_candidates(
-    volumes: Sequence[VolumeFacts], children: Sequence[Child], coverage: Coverage, project: str
+    volumes: Sequence[VolumeFacts], children: Sequence[PolicyBackup], coverage: Coverage, project: str
 ) -> list[VolumeId]:
     """Return the deleted volumes whose backups may expire. `volumes` must be all volumes of the project. The caller
     must still confirm each deletion with Cinder."""
     present = {each.id for each in volumes}
-    missing: dict[VolumeId, list[Child]] = defaultdict(list)
+    missing: dict[VolumeId, list[PolicyBackup]] = defaultdict(list)
     for child in sorted(children, key=lambda each: each.run_order):
-        if child.volume_id not in present and child.volume_id not in coverage.lines:
+        if child.volume_id not in present and child.volume_id not in coverage.lineages:
             missing[child.volume_id].append(child)
     if not missing:
         return []
-    by_name, protected = _index_by_name(volumes, coverage.claims), newest_good_backups(children)
+    by_name, protected = _index_by_name(volumes, coverage.pvcs), newest_good_backups(children)
     return [
         volume_id
         for volume_id, backups in missing.items()
@@ -56,7 +62,7 @@ VolumesByName = Mapping[tuple[str, str], Sequence[tuple[VolumeFacts, VolumeIdent
 
 
 def _name_key(identity: VolumeIdentity) -> tuple[str, str]:
-    return ("claim", identity.claim) if identity.claim else ("name", identity.name)
+    return ("claim", identity.pvc) if identity.pvc else ("name", identity.name)
 
 
 def _index_by_name(volumes: Sequence[VolumeFacts], pvcs: Mapping[VolumeId, str]) -> VolumesByName:
@@ -65,12 +71,14 @@ def _index_by_name(volumes: Sequence[VolumeFacts], pvcs: Mapping[VolumeId, str])
     found: dict[tuple[str, str], list[tuple[VolumeFacts, VolumeIdentity]]] = defaultdict(list)
     for volume in (each for each in volumes if each.id in usable):
         identity = identity_of(volume.id, volume.name, volume.metadata, pvcs.get(volume.id, ""))
-        if volume.id in pvcs or identity.claim not in bound:
+        if volume.id in pvcs or identity.pvc not in bound:
             found[_name_key(identity)].append((volume, identity))
     return found
 
 
-def _are_backups_needed(backups: Iterable[Child], by_name: VolumesByName, protected: Collection[VolumeId]) -> bool:
+def _are_backups_needed(
+    backups: Iterable[PolicyBackup], by_name: VolumesByName, protected: Collection[VolumeId]
+) -> bool:
     """Return True if a deleted volume's identity is unknown, or if a volume with its PVC or name has another origin or
     no good backup. `backups` are those of the deleted volume, oldest first."""
     recorded = [(each.identity, each.began_at) for each in backups if each.identity is not None]

@@ -17,7 +17,7 @@ from cinderbank.policy.consistency_groups import GroupKind, complete_groups, nam
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.restorable import RestorablePoints
 from cinderbank.policy.schedule import RunDecision, with_run_begun
-from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
+from cinderbank.policy.volume_selection import Floor, PolicyBackup, PolicyBackupState, newest_good_backups
 
 TEAM_POLICIES_ON_TIME = "TeamPoliciesOnTime"
 TEAM_POLICY_LATE = "TeamPolicyLate"
@@ -33,7 +33,7 @@ class TeamPolicy:
     volumes: Sequence[VolumeFacts]
     groups: Sequence[Sequence[VolumeId]]
     """The selected volumes, divided into those that need each other."""
-    backups: Sequence[Child]
+    backups: Sequence[PolicyBackup]
     """Its backups in the cluster's bank."""
     uses_cluster_bank: bool
     is_one_group: bool
@@ -46,7 +46,7 @@ class DefaultPolicy:
     created_at: datetime
     pvcs: Mapping[VolumeId, str]
     """The names of the namespace's PVCs that it does not exclude."""
-    backups: Sequence[Child]
+    backups: Sequence[PolicyBackup]
     restorable: RestorablePoints
     """What a restore from its bank gives the volumes, from the backups of all policies."""
     resumed_at: datetime | None = None
@@ -54,7 +54,7 @@ class DefaultPolicy:
 
 
 def decide_floor(
-    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[Child], now: datetime
+    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[PolicyBackup], now: datetime
 ) -> Floor:
     """Decide which volumes the default policy takes over. `backups` are those that count, of all policies."""
     lapse_at = _postponed_after_resume(_lapse_times(default, policies, backups), default)
@@ -98,7 +98,7 @@ def _postponed_after_resume(deadlines: dict[VolumeId, datetime], default: Defaul
 
 
 def _lapse_times(
-    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[Child]
+    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[PolicyBackup]
 ) -> dict[VolumeId, datetime]:
     """Return for each volume when the last of its policies misses the objective."""
     lapse_at: dict[VolumeId, datetime] = {}
@@ -115,7 +115,9 @@ def _lapse_times(
     return lapse_at
 
 
-def _covered_times(policy: TeamPolicy, backups: Sequence[Child], default: DefaultPolicy) -> dict[VolumeId, datetime]:
+def _covered_times(
+    policy: TeamPolicy, backups: Sequence[PolicyBackup], default: DefaultPolicy
+) -> dict[VolumeId, datetime]:
     """Return for each volume of the policy the time from which the objective counts."""
     # Groups that overlap may have no run in common, although each is complete.
     complete = {each: backup for each, backup in _last_complete_runs(policy).items() if each in default.restorable}
@@ -129,7 +131,7 @@ def _covered_times(policy: TeamPolicy, backups: Sequence[Child], default: Defaul
     return found
 
 
-def _last_complete_runs(policy: TeamPolicy) -> dict[VolumeId, Child]:
+def _last_complete_runs(policy: TeamPolicy) -> dict[VolumeId, PolicyBackup]:
     """Return each volume's newest backup whose consistency group is complete."""
     lineages = {each.id: each.id for each in policy.volumes}
     if not policy.is_one_group:
@@ -144,19 +146,19 @@ def with_due_catch_up(
     decision: RunDecision,
     floor: Floor,
     selected: Iterable[VolumeId],
-    children: Sequence[Child],
+    children: Sequence[PolicyBackup],
     since: datetime,
     now: datetime,
 ) -> tuple[RunDecision, datetime | None]:
     """Start a run in the decision if a volume has become overdue since the last run, which has left it out. Otherwise
     also return when that will happen. A volume causes one such run, and `policy.retry` repeats it if it fails."""
-    memory = decision.memory
-    if memory.run is not None or not floor.overdue_at:
+    schedule_state = decision.schedule_state
+    if schedule_state.run is not None or not floor.overdue_at:
         return decision, None
-    last_run_at = memory.last_run_at or since
+    last_run_at = schedule_state.last_run_at or since
     # A scheduled time at which the team's policies had all PVCs starts no run.
-    last_chance_at = max(last_run_at, memory.judged_until or last_run_at)
-    tried = {it.volume_id for it in children if it.began_at >= last_chance_at or it.state is ChildState.WORKING}
+    last_chance_at = max(last_run_at, schedule_state.judged_until or last_run_at)
+    tried = {it.volume_id for it in children if it.began_at >= last_chance_at or it.state is PolicyBackupState.WORKING}
     left_out = [each for each in selected if each in floor.overdue_at and each not in tried]
     times = [floor.overdue_at[each] for each in left_out]
     due_at = min((each for each in times if each > last_run_at), default=None)
@@ -189,9 +191,9 @@ def team_policies_condition(floor: Floor) -> Condition | None:
         return None
     late = []
     for name, pvcs in sorted(floor.late_policies.items()):
-        late.append(f"{name} (for {format_names(sorted(pvcs), most=MAX_NAMES_SHOWN)})")
+        late.append(f"{name} (for {format_names(sorted(pvcs), maximum=MAX_NAMES_SHOWN)})")
     message = (
         "the default policy stands in, without hooks, for policies that have no complete run within its objective:"
-        f" {format_names(late, most=MAX_NAMES_SHOWN)}. Correct their failures or their schedule"
+        f" {format_names(late, maximum=MAX_NAMES_SHOWN)}. Correct their failures or their schedule"
     )
     return Condition(TEAM_POLICIES_ON_TIME, "False", TEAM_POLICY_LATE, message)

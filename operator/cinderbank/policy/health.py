@@ -7,7 +7,13 @@ from datetime import datetime
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.volume_selection import Child, ChildState, Selection, last_by_volume, newest_good_backups
+from cinderbank.policy.volume_selection import (
+    PolicyBackup,
+    PolicyBackupState,
+    Selection,
+    last_by_volume,
+    newest_good_backups,
+)
 from cinderbank.time_format import format_time
 
 MAX_NAMES_SHOWN = 3
@@ -31,7 +37,7 @@ def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str
             f" {_format_list(selection.unreachable_servers)}. Tell the cloud's administrator"
         )
     if coverage.lost:
-        names = _format_list(f"{each.id} ({coverage.claims.get(each.id, each.name[:100])})" for each in coverage.lost)
+        names = _format_list(f"{each.id} ({coverage.pvcs.get(each.id, each.name[:100])})" for each in coverage.lost)
         return "VolumesLost", (
             f"volumes still exist, but spec.selector no longer matches them: {names}. Restore their labels, name or"
             " server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
@@ -67,21 +73,23 @@ def missed_servers_condition(server_ids: Collection[str]) -> Condition:
 
 
 def backups_succeeded_condition(
-    children: Iterable[Child], selected: Collection[VolumeId], repeat_at: datetime | None
+    children: Iterable[PolicyBackup], selected: Collection[VolumeId], repeat_at: datetime | None
 ) -> tuple[Condition, bool]:
     """Return the BackupsSucceeded condition, and whether a user must act: a backup is Stalled or has failed again."""
     backups = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_order)
-    if stuck := [each for each in backups if each.state is ChildState.WORKING and each.reason]:
+    if stuck := [each for each in backups if each.state is PolicyBackupState.WORKING and each.reason]:
         message = (
             f"VolumeBackups cannot continue: {_format_backups(stuck)}; their Stalled condition explains what to do"
         )
         return Condition("BackupsSucceeded", "False", "BackupsStalled", message), True
-    ended: dict[VolumeId, list[Child]] = defaultdict(list)
+    ended: dict[VolumeId, list[PolicyBackup]] = defaultdict(list)
     for each in backups:
-        if each.state not in (ChildState.WORKING, ChildState.LEAVING) and not each.is_canceled:
+        if each.state not in (PolicyBackupState.WORKING, PolicyBackupState.LEAVING) and not each.is_canceled:
             ended[each.volume_id].append(each)
-    if failed := [runs for runs in ended.values() if runs[-1].state is ChildState.FAILED]:
-        recurs = any(runs[-1].attempt or (len(runs) > 1 and runs[-2].state is ChildState.FAILED) for runs in failed)
+    if failed := [runs for runs in ended.values() if runs[-1].state is PolicyBackupState.FAILED]:
+        recurs = any(
+            runs[-1].attempt or (len(runs) > 1 and runs[-2].state is PolicyBackupState.FAILED) for runs in failed
+        )
         advice = (
             "a new spec.trigger runs the policy now" if repeat_at is None else f"next retry at {format_time(repeat_at)}"
         )
@@ -89,13 +97,13 @@ def backups_succeeded_condition(
             f"the last backup of {len(failed)} volumes failed: {_format_backups(runs[-1] for runs in failed)}; {advice}"
         )
         return Condition("BackupsSucceeded", "False", "BackupsFailed", message), recurs
-    if lost := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.LOST]:
+    if lost := [runs[-1] for runs in ended.values() if runs[-1].state is PolicyBackupState.LOST]:
         message = (
             f"the last backup of {len(lost)} volumes is missing from the bank or damaged: {_format_backups(lost)}; a new"
             " spec.trigger runs the policy now"
         )
         return Condition("BackupsSucceeded", "False", "BackupLost", message), False
-    if unreadable := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.UNREADABLE]:
+    if unreadable := [runs[-1] for runs in ended.values() if runs[-1].state is PolicyBackupState.UNREADABLE]:
         return unreadable_condition("BackupsSucceeded", unreadable), False
     if canceled := [each for each in last_by_volume(backups).values() if each.is_canceled]:
         return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_format_backups(canceled)}"), False
@@ -104,17 +112,17 @@ def backups_succeeded_condition(
     return Condition("BackupsSucceeded", "True", "Completed", "the last backup of every volume is good"), False
 
 
-def unreadable_condition(type_: str, backups: Collection[Child]) -> Condition:
+def unreadable_condition(type_: str, backups: Collection[PolicyBackup]) -> Condition:
     """Return a False condition with the reason why these backups cannot be read."""
     reason = min(each.reason for each in backups)
     message = f"backups cannot be read now: {_format_backups(backups)}. They may be intact, so keep them"
     return Condition(type_, "False", reason, message)
 
 
-def consistent_condition(children: Iterable[Child], selected: Collection[VolumeId]) -> Condition:
+def consistent_condition(children: Iterable[PolicyBackup], selected: Collection[VolumeId]) -> Condition:
     """Return the condition Consistent of a policy with hooks. Runs that have not ended do not count."""
     backups = [each for each in children if each.volume_id in selected]
-    running = {each.run_at for each in backups if each.state is ChildState.WORKING}
+    running = {each.run_at for each in backups if each.state is PolicyBackupState.WORKING}
     ended = newest_good_backups(each for each in backups if each.run_at not in running)
     newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
@@ -130,9 +138,9 @@ def consistent_condition(children: Iterable[Child], selected: Collection[VolumeI
     return Condition("Consistent", "True", "HooksHeld", "the newest backups of all volumes are from the same freeze")
 
 
-def _format_backups(children: Iterable[Child]) -> str:
+def _format_backups(children: Iterable[PolicyBackup]) -> str:
     return _format_list(f"{each.name} ({each.reason[:64]})" if each.reason else each.name for each in children)
 
 
 def _format_list(texts: Iterable[str]) -> str:
-    return format_names(sorted(texts), most=MAX_NAMES_SHOWN)
+    return format_names(sorted(texts), maximum=MAX_NAMES_SHOWN)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from cinderbank.policy.schedule import RunRules
-from cinderbank.policy.volume_selection import Child
+from cinderbank.policy.volume_selection import PolicyBackup
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +22,6 @@ class Objective:
         return timetable.next_after(timetable.next_after(backup_at - jitter)) + jitter
 
 
-def is_in_cluster_bank(backup: Child, name: str) -> bool:
+def is_in_cluster_bank(backup: PolicyBackup, name: str) -> bool:
     """A team can give its own BackupBank that name, but cannot use it with the cluster's cloud credentials."""
     return backup.bank == name and bool(backup.cluster_bank)

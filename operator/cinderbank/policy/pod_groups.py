@@ -18,14 +18,17 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from cinderbank.facts import VolumeId
 from cinderbank.lineage import POD_GROUP_TAG, PodGroup
-from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, last_by_volume
 
 PodGroups = Mapping[VolumeId, PodGroup]
 """The group of each volume that has one."""
 
 
 def decide_pod_groups(
-    pvcs: Mapping[VolumeId, str], mounts: Collection[Collection[str]], own: Iterable[Child], others: Iterable[Child]
+    pvcs: Mapping[VolumeId, str],
+    mounts: Collection[Collection[str]],
+    own: Iterable[PolicyBackup],
+    others: Iterable[PolicyBackup],
 ) -> PodGroups:
     """Return the groups of a new run. `pvcs` are those that may join one, and `mounts` has the PVCs of each Pod.
     `own` are the policy's earlier backups, and `others` those of the namespace's other policies."""
@@ -42,7 +45,7 @@ def decide_pod_groups(
     return {volume_id: group_of[pvc] for volume_id, pvc in pvcs.items() if pvc in group_of}
 
 
-def _has_ended(last_backups: Mapping[str, Child], mounted: Collection[str]) -> bool:
+def _has_ended(last_backups: Mapping[str, PolicyBackup], mounted: Collection[str]) -> bool:
     """Return True if only the Pods count from now on. `last_backups` has the last backup of each PVC of the group."""
     in_use = [each for each in last_backups if each in mounted]
     if len(in_use) == len(last_backups):
@@ -55,39 +58,39 @@ def _has_ended(last_backups: Mapping[str, Child], mounted: Collection[str]) -> b
     return is_one_run and all(_is_good_and_inherited(each) for each in last_backups.values())
 
 
-def _is_good_and_inherited(backup: Child) -> bool:
-    return backup.state is ChildState.GOOD and backup.pod_group is not None and backup.pod_group.is_inherited
+def _is_good_and_inherited(backup: PolicyBackup) -> bool:
+    return backup.state is PolicyBackupState.GOOD and backup.pod_group is not None and backup.pod_group.is_inherited
 
 
-def _last_by_pvc(backups: Iterable[Child], pvcs: Mapping[VolumeId, str]) -> dict[str, Child]:
+def _last_by_pvc(backups: Iterable[PolicyBackup], pvcs: Mapping[VolumeId, str]) -> dict[str, PolicyBackup]:
     """Return the last backup of each of `pvcs`, in any state, and also if it is of an earlier volume."""
     wanted = set(pvcs.values())
     last = {}
     for backup in sorted(backups, key=lambda each: each.run_order):
-        pvc = pvcs.get(backup.volume_id) or (backup.identity.claim if backup.identity else "")
+        pvc = pvcs.get(backup.volume_id) or (backup.identity.pvc if backup.identity else "")
         if pvc in wanted:
             last[pvc] = backup
     return last
 
 
 def _newer_in_groups(
-    others: Iterable[Child], own_last: Mapping[str, Child], pvcs: Mapping[VolumeId, str]
-) -> dict[str, Child]:
+    others: Iterable[PolicyBackup], own_last: Mapping[str, PolicyBackup], pvcs: Mapping[VolumeId, str]
+) -> dict[str, PolicyBackup]:
     """Return what other policies have recorded since this one last backed up each PVC. So a policy that stands in or
     takes over continues a group whose Pod is absent."""
     last = _last_by_pvc((each for each in others if each.pod_group), pvcs)
     return {pvc: each for pvc, each in last.items() if pvc not in own_last or each.began_at > own_last[pvc].began_at}
 
 
-def _recorded_groups(last_backups: Mapping[str, Child]) -> list[dict[str, Child]]:
-    groups: dict[str, dict[str, Child]] = defaultdict(dict)
+def _recorded_groups(last_backups: Mapping[str, PolicyBackup]) -> list[dict[str, PolicyBackup]]:
+    groups: dict[str, dict[str, PolicyBackup]] = defaultdict(dict)
     for pvc, backup in last_backups.items():
         if backup.pod_group is not None:
             groups[backup.pod_group.name][pvc] = backup
     return list(groups.values())
 
 
-def last_pod_groups(backups: Iterable[Child]) -> PodGroups:
+def last_pod_groups(backups: Iterable[PolicyBackup]) -> PodGroups:
     """Return the group that each volume's last backup records. A repeat keeps it, so it needs no Pods."""
     return {volume_id: last.pod_group for volume_id, last in last_by_volume(backups).items() if last.pod_group}
 

@@ -38,7 +38,7 @@ from cinderbank.policy.consistency_groups import (
     server_histories,
 )
 from cinderbank.policy.histories import histories_of
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 MIN_DELETES_PER_RUN = 10
 MIN_UNSCHEDULED_LIFETIME = timedelta(hours=48)
@@ -84,9 +84,9 @@ PERIOD_FORMATS: Mapping[RetentionReason, str] = {
 """Formats that give the period of a local time. The UTC offset distinguishes the two hours that a clock shows twice."""
 
 STATE_REASONS = {
-    ChildState.WORKING: RetentionReason.WORKING,
-    ChildState.LOST: RetentionReason.LOST,
-    ChildState.UNREADABLE: RetentionReason.UNREADABLE,
+    PolicyBackupState.WORKING: RetentionReason.WORKING,
+    PolicyBackupState.LOST: RetentionReason.LOST,
+    PolicyBackupState.UNREADABLE: RetentionReason.UNREADABLE,
 }
 GROUP_REASONS = {
     GroupKind.SERVER: RetentionReason.WHOLE_SERVER,
@@ -120,7 +120,7 @@ class RetentionRules:
 
 @dataclass(frozen=True, slots=True)
 class RetentionVerdict:
-    child: Child
+    child: PolicyBackup
     kept: bool
     why: tuple[RetentionReason, ...]
 
@@ -130,7 +130,7 @@ class RetentionVerdict:
         return not self.kept or RetentionReason.DELETES_LIMITED in self.why
 
 
-def has_schedule(children: Iterable[Child], *, is_suspended: bool) -> bool:
+def has_schedule(children: Iterable[PolicyBackup], *, is_suspended: bool) -> bool:
     """Return False for a policy that only triggers have ever run. They are its schedule, and the keep rules alone decide.
     A policy that is suspended later, as during an incident, still has its schedule."""
     return not is_suspended or any(not each.is_unscheduled for each in children)
@@ -138,22 +138,22 @@ def has_schedule(children: Iterable[Child], *, is_suspended: bool) -> bool:
 
 def evaluate_retention(
     retention: RetentionRules,
-    children: Iterable[Child],
+    children: Iterable[PolicyBackup],
     zone: ZoneInfo,
     deleted_in_run: int = 0,
     needed: Mapping[str, RetentionReason] | None = None,
-    lines: Lineages | None = None,
+    lineages: Lineages | None = None,
 ) -> tuple[RetentionVerdict, ...]:
     """Decide about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began. `needed` is the result of `backups_in_kept_groups`. `lines` are the lineages of the volumes.
+    last run began. `needed` is the result of `backups_in_kept_groups`. `lineages` are the lineages of the volumes.
     """
     needed = needed or {}
-    lines = lines or {}
-    by_lineage: dict[VolumeId, list[Child]] = defaultdict(list)
+    lineages = lineages or {}
+    by_lineage: dict[VolumeId, list[PolicyBackup]] = defaultdict(list)
     for child in children:
-        by_lineage[lines.get(child.volume_id, child.volume_id)].append(child)
+        by_lineage[lineages.get(child.volume_id, child.volume_id)].append(child)
     by_rules: list[RetentionVerdict] = []
     for lineage, backups in by_lineage.items():
         # A running backup may yet succeed, and a lost one may come back with a repair of the bank.
@@ -173,7 +173,7 @@ def evaluate_retention(
 
 
 def _protection(
-    retention: RetentionRules, child: Child, needed: Mapping[str, RetentionReason]
+    retention: RetentionRules, child: PolicyBackup, needed: Mapping[str, RetentionReason]
 ) -> RetentionReason | None:
     """Return why a backup stays although the rules of its own volume do not keep it."""
     if child.is_adopted and not retention.prunes_adopted:
@@ -187,8 +187,8 @@ def _protection(
     return None
 
 
-def _is_recent_unscheduled(child: Child, now: datetime | None) -> bool:
-    if not child.is_unscheduled or child.state is not ChildState.GOOD:
+def _is_recent_unscheduled(child: PolicyBackup, now: datetime | None) -> bool:
+    if not child.is_unscheduled or child.state is not PolicyBackupState.GOOD:
         return False
     return now is None or now - (child.ended_at or child.point_at) <= MIN_UNSCHEDULED_LIFETIME
 
@@ -204,9 +204,9 @@ def _limit_deletions(verdicts: Collection[RetentionVerdict], allowed: int) -> tu
 
 def backups_in_kept_groups(
     retention: RetentionRules,
-    children: Iterable[Child],
+    children: Iterable[PolicyBackup],
     zone: ZoneInfo,
-    lines: Lineages,
+    lineages: Lineages,
     *,
     without_run: Collection[str] = (),
 ) -> dict[str, RetentionReason]:
@@ -215,7 +215,7 @@ def backups_in_kept_groups(
     are known not to be from a policy's run."""
     kept: list[ConsistencyGroup] = []
     for history in histories_of(children):
-        kept += _kept_groups(retention, complete_groups(history, lines), zone, lines)
+        kept += _kept_groups(retention, complete_groups(history, lineages), zone, lineages)
     reasons: dict[str, RetentionReason] = {}
     for group in sorted(kept, key=lambda each: each.kind):  # the first kind gives the reason
         if group.kind is GroupKind.RUN and all(each.name in without_run for each in group.members):
@@ -228,10 +228,10 @@ def backups_in_kept_groups(
 
 
 def _kept_groups(
-    retention: RetentionRules, groups: Collection[ConsistencyGroup], zone: ZoneInfo, lines: Lineages
+    retention: RetentionRules, groups: Collection[ConsistencyGroup], zone: ZoneInfo, lineages: Lineages
 ) -> set[ConsistencyGroup]:
     kept: set[ConsistencyGroup] = set()
-    for (kind, _), history in group_histories(groups, lines).items():
+    for (kind, _), history in group_histories(groups, lineages).items():
         # A restore falls back to the volume's newest complete group, however many incomplete runs have followed.
         kept.add(history[0])
         if kind in INTERDEPENDENT_KINDS and any(len(each.members) > 1 for each in history):
@@ -239,7 +239,7 @@ def _kept_groups(
             kept.update(_groups_kept_by_rules(retention, history, zone))
     # A deleted server stays restorable after its volumes have moved to another one, until all of them have expired.
     unexpired = [each for each in groups if not _has_expired(each, retention)]
-    for history in server_histories(unexpired, lines):
+    for history in server_histories(unexpired, lineages):
         kept.update(_groups_kept_by_rules(retention, history, zone))
     return kept
 
@@ -280,25 +280,25 @@ def with_delete_limit(retention: RetentionRules, volumes: int) -> RetentionRules
 
 def _deletion_order(verdict: RetentionVerdict) -> tuple[bool, datetime, str]:
     """Return a sort key that puts failed backups first, as they have no data in the bank, and then the oldest."""
-    return verdict.child.state is not ChildState.FAILED, *_age_order(verdict.child)
+    return verdict.child.state is not PolicyBackupState.FAILED, *_age_order(verdict.child)
 
 
-def _age_order(child: Child) -> tuple[datetime, str]:
+def _age_order(child: PolicyBackup) -> tuple[datetime, str]:
     return child.point_at, child.name
 
 
-def _keep(child: Child, *reasons: RetentionReason) -> RetentionVerdict:
+def _keep(child: PolicyBackup, *reasons: RetentionReason) -> RetentionVerdict:
     return RetentionVerdict(child, kept=True, why=reasons)
 
 
-def _delete(child: Child, why: RetentionReason) -> RetentionVerdict:
+def _delete(child: PolicyBackup, why: RetentionReason) -> RetentionVerdict:
     return RetentionVerdict(child, kept=False, why=(why,))
 
 
-def _evaluate_expired(children: list[Child]) -> Iterator[RetentionVerdict]:
+def _evaluate_expired(children: list[PolicyBackup]) -> Iterator[RetentionVerdict]:
     """Decide about the good and the failed backups of a volume that has been gone for expireGoneAfter."""
     for child in children:
-        if child.state not in (ChildState.GOOD, ChildState.FAILED):
+        if child.state not in (PolicyBackupState.GOOD, PolicyBackupState.FAILED):
             continue
         if child.hold:
             yield _keep(child, RetentionReason.HELD)
@@ -307,12 +307,18 @@ def _evaluate_expired(children: list[Child]) -> Iterator[RetentionVerdict]:
             yield _delete(child, RetentionReason.VOLUME_GONE)
 
 
-def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: ZoneInfo) -> Iterator[RetentionVerdict]:
+def _evaluate_volume(
+    retention: RetentionRules, children: list[PolicyBackup], zone: ZoneInfo
+) -> Iterator[RetentionVerdict]:
     """Decide about the good and the failed backups of one lineage."""
     newest_first = sorted(children, key=_age_order, reverse=True)
-    good = [each for each in newest_first if each.state is ChildState.GOOD]
-    failed = [each for each in newest_first if each.state is ChildState.FAILED]
-    bad = [each for each in newest_first if each.state in (ChildState.FAILED, ChildState.LOST, ChildState.UNREADABLE)]
+    good = [each for each in newest_first if each.state is PolicyBackupState.GOOD]
+    failed = [each for each in newest_first if each.state is PolicyBackupState.FAILED]
+    bad = [
+        each
+        for each in newest_first
+        if each.state in (PolicyBackupState.FAILED, PolicyBackupState.LOST, PolicyBackupState.UNREADABLE)
+    ]
     is_newest_bad = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
     reasons = _keep_reasons_in_any_history(retention, good, zone)
     for child in good:
@@ -336,7 +342,7 @@ def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: Zon
 
 
 def _keep_reasons_in_any_history(
-    retention: RetentionRules, good: list[Child], zone: ZoneInfo
+    retention: RetentionRules, good: list[PolicyBackup], zone: ZoneInfo
 ) -> dict[str, list[RetentionReason]]:
     found: dict[str, list[RetentionReason]] = {child.name: [] for child in good}
     for history in histories_of(good):
@@ -346,7 +352,9 @@ def _keep_reasons_in_any_history(
     return found
 
 
-def _keep_reasons(retention: RetentionRules, good: list[Child], zone: ZoneInfo) -> dict[str, list[RetentionReason]]:
+def _keep_reasons(
+    retention: RetentionRules, good: list[PolicyBackup], zone: ZoneInfo
+) -> dict[str, list[RetentionReason]]:
     """Return the rules that keep each backup, by its name. `good` must be sorted newest first."""
     # A run counts once, however often it was repeated.
     one_per_run = _newest_of_each(good, _run_of)
@@ -373,24 +381,26 @@ def _keep_reasons(retention: RetentionRules, good: list[Child], zone: ZoneInfo) 
     return reasons
 
 
-def _kept_within(retention: RetentionRules, good: list[Child]) -> list[Child]:
+def _kept_within(retention: RetentionRules, good: list[PolicyBackup]) -> list[PolicyBackup]:
     if retention.within is None or not good:
         return []
     newest_at = min(good[0].point_at, retention.now or good[0].point_at)
     return [each for each in good if newest_at - each.point_at <= retention.within]
 
 
-def _newest_of_each(newest_first: Iterable[Child], key: Callable[[Child], Hashable]) -> list[Child]:
-    newest: dict[Hashable, Child] = {}
+def _newest_of_each(
+    newest_first: Iterable[PolicyBackup], key: Callable[[PolicyBackup], Hashable]
+) -> list[PolicyBackup]:
+    newest: dict[Hashable, PolicyBackup] = {}
     for child in newest_first:
         newest.setdefault(key(child), child)
     return list(newest.values())
 
 
-def _run_of(child: Child) -> Hashable:
+def _run_of(child: PolicyBackup) -> Hashable:
     """Return what a backup shares with its repeats."""
     return child.volume_id, child.first_run_at
 
 
-def _period_of(time_format: str, zone: ZoneInfo, child: Child) -> str:
+def _period_of(time_format: str, zone: ZoneInfo, child: PolicyBackup) -> str:
     return child.point_at.astimezone(zone).strftime(time_format)

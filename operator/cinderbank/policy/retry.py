@@ -10,7 +10,13 @@ from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeId
 from cinderbank.policy.schedule import Run, RunDecision, RunRules
-from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, last_by_volume, newest_good_backups
+from cinderbank.policy.volume_selection import (
+    PolicyBackup,
+    PolicyBackupState,
+    RetryAttempt,
+    last_by_volume,
+    newest_good_backups,
+)
 
 BACKOFF_FACTOR = 4
 MIN_RETRY_GAP = timedelta(minutes=1)
@@ -27,7 +33,7 @@ class PendingRetry:
 
 
 def pending_retries(
-    limit: int, delay: timedelta, units: Iterable[Sequence[VolumeId]], children: Sequence[Child]
+    limit: int, delay: timedelta, units: Iterable[Sequence[VolumeId]], children: Sequence[PolicyBackup]
 ) -> list[PendingRetry]:
     """Return a retry for each unit (volumes that need each other) whose last backups have all ended and include a
     failed one, up to `limit` retries. A backup that was canceled or is being deleted prevents the retry."""
@@ -35,9 +41,11 @@ def pending_retries(
     good, retries = newest_good_backups(children), []
     for volumes in units:
         members = [last[each] for each in volumes if each in last]
-        if not any(each.state is ChildState.FAILED and not each.is_unsupported for each in members):
+        if not any(each.state is PolicyBackupState.FAILED and not each.is_unsupported for each in members):
             continue
-        if any(each.is_canceled or each.state in (ChildState.WORKING, ChildState.LEAVING) for each in members):
+        if any(
+            each.is_canceled or each.state in (PolicyBackupState.WORKING, PolicyBackupState.LEAVING) for each in members
+        ):
             continue
         newest = max(members, key=lambda each: each.run_at)
         done = 0 if newest.attempt is None else newest.attempt.number
@@ -61,13 +69,17 @@ def attempts_due_in(run: Run, repeats: Iterable[PendingRetry], rules: RunRules) 
 
 
 def with_due_retry(
-    judged: RunDecision, rules: RunRules, repeats: Iterable[PendingRetry], children: Iterable[Child], now: datetime
+    judged: RunDecision,
+    rules: RunRules,
+    repeats: Iterable[PendingRetry],
+    children: Iterable[PolicyBackup],
+    now: datetime,
 ) -> tuple[RunDecision, datetime | None]:
     """Start a retry run in the decision if one is due and no run is active. Else also return when the next is due."""
-    memory, earliest = judged.memory, now.replace(microsecond=0)
-    if memory.run is not None or rules.suspend:
+    schedule_state, earliest = judged.schedule_state, now.replace(microsecond=0)
+    if schedule_state.run is not None or rules.suspend:
         return judged, None
-    if (last := memory.last_repeat_at) is not None:
+    if (last := schedule_state.last_repeat_at) is not None:
         if all(each.run_at != last for each in children):
             return judged, None  # its backups were refused, or are not reported yet: no label counts that attempt
         earliest = max(earliest, last + MIN_RETRY_GAP)
@@ -76,5 +88,5 @@ def with_due_retry(
     times = [at for each in repeats if (at := max(earliest, each.due_at)) <= scheduled_at - each.lasts]
     if not times or min(times) > now.replace(microsecond=0):
         return judged, min(times, default=None)
-    memory = replace(memory, run=Run(earliest, repeat=True), last_repeat_at=earliest)
-    return replace(judged, memory=memory, began=True), None
+    schedule_state = replace(schedule_state, run=Run(earliest, repeat=True), last_repeat_at=earliest)
+    return replace(judged, schedule_state=schedule_state, began=True), None

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.schedule import RunDecision, with_run_begun
-from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, newest_good_backups
 
 MAX_WAIT = timedelta(minutes=15)
 """How long the run waits for other rollbacks and for running backups. Either may be stuck."""
@@ -29,25 +29,25 @@ def with_run_after_rollback(
     decision: RunDecision,
     rollbacks: Rollbacks,
     selected: Collection[VolumeId],
-    children: Sequence[Child],
+    children: Sequence[PolicyBackup],
     now: datetime,
 ) -> tuple[RunDecision, datetime | None]:
     """Start a run in the decision if a selected volume has had none since its rollback. Otherwise also return when one
     will start at the latest. A rollback causes one such run, and `policy.retry` repeats it if it fails."""
-    memory = decision.memory
-    if memory.run is not None:
+    schedule_state = decision.schedule_state
+    if schedule_state.run is not None:
         return decision, None
     owed_since = []
     for volume_id, completed_at in rollbacks.completed_at.items():
         backups = [each for each in children if each.volume_id == volume_id]
-        if volume_id in selected and (since := _run_owed_since(completed_at, backups, memory.last_run_at)):
+        if volume_id in selected and (since := _run_owed_since(completed_at, backups, schedule_state.last_run_at)):
             owed_since.append(since)
     if not owed_since:
         return decision, None
     run_at = now.replace(microsecond=0)
     # Runs have whole seconds, and this one must count as later than the rollbacks.
     due_at = max(owed_since).replace(microsecond=0) + timedelta(seconds=1)
-    if rollbacks.is_any_running or any(each.state is ChildState.WORKING for each in children):
+    if rollbacks.is_any_running or any(each.state is PolicyBackupState.WORKING for each in children):
         # The run would miss the rest of a set, or skip a busy volume, and a restore skips an incomplete run.
         due_at = max(due_at, min(owed_since) + MAX_WAIT)
     if due_at > run_at:
@@ -55,7 +55,9 @@ def with_run_after_rollback(
     return with_run_begun(decision, run_at), None
 
 
-def is_stopped_since_rollback(rollbacks: Rollbacks, selected: Sequence[VolumeFacts], children: Sequence[Child]) -> bool:
+def is_stopped_since_rollback(
+    rollbacks: Rollbacks, selected: Sequence[VolumeFacts], children: Sequence[PolicyBackup]
+) -> bool:
     """Return True if a volume has had no good backup since its rollback, and nothing can write to any of the volumes.
     Hooks then find no Pod. That must not fail the run, or the discarded data would stay the newest in the bank."""
     if any(each.is_attached for each in selected):
@@ -68,9 +70,11 @@ def is_stopped_since_rollback(rollbacks: Rollbacks, selected: Sequence[VolumeFac
     return False
 
 
-def _run_owed_since(completed_at: datetime, backups: Sequence[Child], last_run_at: datetime | None) -> datetime | None:
+def _run_owed_since(
+    completed_at: datetime, backups: Sequence[PolicyBackup], last_run_at: datetime | None
+) -> datetime | None:
     """Return since when a volume with these backups is owed a run, or None if it is not."""
-    if any(each.point_at >= completed_at or each.state is ChildState.WORKING for each in backups):
+    if any(each.point_at >= completed_at or each.state is PolicyBackupState.WORKING for each in backups):
         return None  # it has had its run, or a run would skip it now
     # An undo can return a volume whose last backup is still running. The runs until its end have skipped the volume.
     since = max([completed_at, *(each.ended_at for each in backups if each.ended_at)])

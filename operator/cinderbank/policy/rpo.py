@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
-from cinderbank.policy.volume_selection import Child
+from cinderbank.policy.volume_selection import PolicyBackup
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,16 +17,20 @@ class RpoVerdict:
     """The volume with the oldest recovery point."""
     worst_point_at: datetime | None
     """The newest recovery point of that volume; None if it has none."""
-    turns_at: datetime | None
+    next_late_at: datetime | None
     """When the next volume becomes late without a new backup; None if all are late already."""
 
 
-def rpo_start_time(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
+def rpo_start_time(volume: VolumeFacts, newest: PolicyBackup | None, since: datetime) -> datetime:
     return newest.point_at if newest is not None else max(since, volume.created_at or since)
 
 
 def evaluate_rpo(
-    rpo: timedelta, volumes: Iterable[VolumeFacts], newest: Mapping[VolumeId, Child], now: datetime, since: datetime
+    rpo: timedelta,
+    volumes: Iterable[VolumeFacts],
+    newest: Mapping[VolumeId, PolicyBackup],
+    now: datetime,
+    since: datetime,
 ) -> RpoVerdict | None:
     """Check each volume against the RPO; return None if there are no volumes. Without a backup, a volume is late only
     once `rpo` has passed since both the policy (`since`) and the volume were created."""

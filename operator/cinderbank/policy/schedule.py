@@ -17,7 +17,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
 from cinderbank.lineage import SCHEDULED_TAG
 from cinderbank.policy.clock_jumps import is_in_future
-from cinderbank.policy.volume_selection import Child, ChildState, trigger_digest
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, trigger_digest
 
 # `cronsim` returns wall clock times. This module converts them so that daylight saving time neither skips nor repeats a
 # daily backup, and a schedule for every hour keeps its interval (docs/reference/policies.md has the rules).
@@ -165,9 +165,9 @@ def _schedule_error(field: str, cron: str, problem: str) -> InvalidSpec:
     )
 
 
-def jitter_of(uid: str, most: timedelta) -> timedelta:
+def jitter_of(uid: str, maximum: timedelta) -> timedelta:
     """Return a delay of whole seconds in [0, most). It is constant for a uid and evenly distributed over many."""
-    seconds = int(most.total_seconds())
+    seconds = int(maximum.total_seconds())
     if seconds <= 1:
         return timedelta()
     number = int.from_bytes(blake2b(uid.encode(), digest_size=8).digest())
@@ -242,7 +242,7 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class RunMemory:
+class ScheduleState:
     """What the status stores about runs. If it is lost, it is derived from the existing VolumeBackups."""
 
     fingerprint: str | None = None
@@ -258,9 +258,9 @@ class RunMemory:
 
 @dataclass(frozen=True, slots=True)
 class RunDecision:
-    memory: RunMemory
+    schedule_state: ScheduleState
     began: bool
-    """True if `memory` has a new run, which must be stored before anything is created."""
+    """True if `schedule_state` has a new run, which must be stored before anything is created."""
     missed: int
     """Number of runs missed since the last reconciliation."""
     next_at: datetime
@@ -271,8 +271,8 @@ class RunDecision:
 
 def decide_run(
     rules: RunRules,
-    memory: RunMemory,
-    children: Sequence[Child],
+    schedule_state: ScheduleState,
+    children: Sequence[PolicyBackup],
     created_at: datetime,
     now: datetime,
     *,
@@ -280,58 +280,66 @@ def decide_run(
 ) -> RunDecision:
     """Decide whether a run starts now. While one is active, the schedule is not evaluated. If no volume is `selected`,
     a scheduled run is missed, and a trigger waits until there is a volume."""
-    memory = _recover_state(rules, memory, children, created_at, now)
-    until, ahead_until = memory.judged_until, None
+    schedule_state = _recover_state(rules, schedule_state, children, created_at, now)
+    until, ahead_until = schedule_state.judged_until, None
     assert until is not None
     if until > now + MAX_CLOCK_SKEW:
         until, ahead_until = now, until
-        memory = replace(memory, judged_until=until)
-    memory = _without_future_times(memory, now)
+        schedule_state = replace(schedule_state, judged_until=until)
+    schedule_state = _without_future_times(schedule_state, now)
     is_abandoned = False
-    if memory.run is not None and not selected and all(child.run_at != memory.run.at for child in children):
+    if (
+        schedule_state.run is not None
+        and not selected
+        and all(child.run_at != schedule_state.run.at for child in children)
+    ):
         # The run's volumes disappeared before it created a backup, so it must not count as done.
-        is_abandoned = not memory.run.repeat and (memory.run.trigger is None or memory.run.at == until)
-        memory = replace(memory, run=None)
-    if memory.run is not None:
+        is_abandoned = not schedule_state.run.repeat and (
+            schedule_state.run.trigger is None or schedule_state.run.at == until
+        )
+        schedule_state = replace(schedule_state, run=None)
+    if schedule_state.run is not None:
         following = rules.timetable.next_after(until)
-        return RunDecision(memory, False, 0, following + rules.jitter, ahead_until)
+        return RunDecision(schedule_state, False, 0, following + rules.jitter, ahead_until)
     verdict = evaluate_schedule(
         rules.timetable, until, now, jitter=rules.jitter, deadline=rules.starting_deadline, suspended=rules.suspend
     )
-    memory = replace(memory, judged_until=verdict.judged_until)
+    schedule_state = replace(schedule_state, judged_until=verdict.judged_until)
     next_at = verdict.next_at + rules.jitter
     missed = verdict.missed + (verdict.at is not None and not selected) + is_abandoned
     if missed:
-        memory = replace(memory, missed=memory.missed + missed, last_missed_at=verdict.judged_until)
+        schedule_state = replace(
+            schedule_state, missed=schedule_state.missed + missed, last_missed_at=verdict.judged_until
+        )
     if not selected:
-        return RunDecision(memory, False, missed, next_at, ahead_until)
+        return RunDecision(schedule_state, False, missed, next_at, ahead_until)
     run = None if verdict.at is None else Run(_time_of_scheduled_run(verdict.at, children))
-    if rules.trigger and rules.trigger != memory.last_trigger:
+    if rules.trigger and rules.trigger != schedule_state.last_trigger:
         # One run serves both the trigger and a due schedule, and keeps the scheduled time and name.
         run = Run(now.replace(microsecond=0) if run is None else run.at, rules.trigger)
     if run is not None:
-        memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
-    return RunDecision(memory, run is not None, missed, next_at, ahead_until)
+        schedule_state = replace(schedule_state, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
+    return RunDecision(schedule_state, run is not None, missed, next_at, ahead_until)
 
 
-def _without_future_times(memory: RunMemory, now: datetime) -> RunMemory:
+def _without_future_times(schedule_state: ScheduleState, now: datetime) -> ScheduleState:
     """Undo what a clock that was ahead has left. Retries and catch-up runs would wait for these times."""
 
     def plausible(at: datetime | None) -> datetime | None:
         return now.replace(microsecond=0) if at is not None and is_in_future(at, now) else at
 
-    if memory.run is not None:
-        return memory  # its backups are recognized by the time of the run
-    last_repeat_at = memory.last_repeat_at
+    if schedule_state.run is not None:
+        return schedule_state  # its backups are recognized by the time of the run
+    last_repeat_at = schedule_state.last_repeat_at
     return replace(
-        memory,
-        last_run_at=plausible(memory.last_run_at),
-        last_missed_at=plausible(memory.last_missed_at),
+        schedule_state,
+        last_run_at=plausible(schedule_state.last_run_at),
+        last_missed_at=plausible(schedule_state.last_missed_at),
         last_repeat_at=None if last_repeat_at and is_in_future(last_repeat_at, now) else last_repeat_at,
     )
 
 
-def _time_of_scheduled_run(scheduled_at: datetime, children: Sequence[Child]) -> datetime:
+def _time_of_scheduled_run(scheduled_at: datetime, children: Sequence[PolicyBackup]) -> datetime:
     """Return the time that names a scheduled run. If a clock that was ahead has reached this time before, the names are
     taken by backups of older data, and the run would create nothing. It then gets the next second."""
     is_taken = any(each.run_at == scheduled_at and is_in_future(each.run_at, each.point_at) for each in children)
@@ -339,7 +347,7 @@ def _time_of_scheduled_run(scheduled_at: datetime, children: Sequence[Child]) ->
 
 
 def schedule_tags(
-    timetable: CronSchedule, children: Sequence[Child], run: Run, first_run_at: datetime
+    timetable: CronSchedule, children: Sequence[PolicyBackup], run: Run, first_run_at: datetime
 ) -> dict[str, str]:
     """Return the tag that tells retention whether a backup of `run` is scheduled, also if the schedule changes later.
     `first_run_at` is the time of that run, or of the one that it retries."""
@@ -355,26 +363,34 @@ def schedule_tags(
 
 
 def with_runs_skipped(
-    rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
+    rules: RunRules,
+    schedule_state: ScheduleState,
+    children: Sequence[PolicyBackup],
+    created_at: datetime,
+    now: datetime,
 ) -> RunDecision:
     """Decide for a suspended namespace: scheduled times pass without being missed, and a trigger waits."""
-    without_run = replace(memory, run=None)
+    without_run = replace(schedule_state, run=None)
     return decide_run(replace(rules, suspend=True), without_run, children, created_at, now, selected=False)
 
 
 def _recover_state(
-    rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
-) -> RunMemory:
-    """Return `memory` with missing values derived from the existing VolumeBackups, after the status was lost or the
+    rules: RunRules,
+    schedule_state: ScheduleState,
+    children: Sequence[PolicyBackup],
+    created_at: datetime,
+    now: datetime,
+) -> ScheduleState:
+    """Return `schedule_state` with missing values derived from the existing VolumeBackups, after the status was lost or the
     policy was created again. A changed schedule starts now and has missed nothing."""
-    until = memory.judged_until
+    until = schedule_state.judged_until
     if until is None:
         until = max((child.run_at for child in children), default=created_at)
         if rules.trigger and any(child.trigger == trigger_digest(rules.trigger) for child in children):
-            memory = replace(memory, last_trigger=rules.trigger)
-    elif memory.fingerprint != rules.fingerprint:
+            schedule_state = replace(schedule_state, last_trigger=rules.trigger)
+    elif schedule_state.fingerprint != rules.fingerprint:
         until = max(until, now)
-    return replace(memory, judged_until=until, fingerprint=rules.fingerprint)
+    return replace(schedule_state, judged_until=until, fingerprint=rules.fingerprint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -396,10 +412,13 @@ MAX_RUNNING_BACKUPS = 10
 
 
 def plan_run(
-    run: Run, selected: Iterable[VolumeId], children: Sequence[Child], concurrency: Concurrency = Concurrency.FORBID
+    run: Run,
+    selected: Iterable[VolumeId],
+    children: Sequence[PolicyBackup],
+    concurrency: Concurrency = Concurrency.FORBID,
 ) -> RunPlan:
     created = {child.volume_id for child in children if child.run_at == run.at}
-    working = Counter(child.volume_id for child in children if child.state is ChildState.WORKING)
+    working = Counter(child.volume_id for child in children if child.state is PolicyBackupState.WORKING)
     limit = 1 if concurrency is Concurrency.FORBID else MAX_RUNNING_BACKUPS
     busy = {volume_id for volume_id, count in working.items() if count >= limit}
     todo = [volume_id for volume_id in selected if volume_id not in created]
@@ -408,11 +427,13 @@ def plan_run(
 
 def with_run_begun(decision: RunDecision, run_at: datetime) -> RunDecision:
     """Return the decision with a new run that the policy starts by itself, outside its schedule."""
-    memory = replace(decision.memory, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None)
-    return replace(decision, memory=memory, began=True)
+    schedule_state = replace(
+        decision.schedule_state, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None
+    )
+    return replace(decision, schedule_state=schedule_state, began=True)
 
 
-def with_run_ended(memory: RunMemory) -> RunMemory:
+def with_run_ended(schedule_state: ScheduleState) -> ScheduleState:
     """Return the persisted state after the current run has created all its backups."""
-    trigger = None if memory.run is None else memory.run.trigger
-    return replace(memory, run=None, last_trigger=trigger or memory.last_trigger)
+    trigger = None if schedule_state.run is None else schedule_state.run.trigger
+    return replace(schedule_state, run=None, last_trigger=trigger or schedule_state.last_trigger)

@@ -7,11 +7,13 @@ all leftovers, including those of the new backup, use no more quota than stays f
 from collections.abc import Container, Iterable, Mapping, Sequence
 
 from cinderbank.facts import FreeQuota, VolumeFacts, VolumeId
-from cinderbank.policy.volume_selection import Child
+from cinderbank.policy.volume_selection import PolicyBackup
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 
 
-def leftovers_by_volume(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> dict[VolumeId, list[QuotaNeed]]:
+def leftovers_by_volume(
+    volumes: Iterable[VolumeFacts], children: Iterable[PolicyBackup]
+) -> dict[VolumeId, list[QuotaNeed]]:
     """Return the quota of the resources that each volume's backups have failed to delete, oldest backup first."""
     by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[QuotaNeed]]()
     for child in sorted((each for each in children if each.leftover_kinds), key=lambda each: each.run_order):

@@ -74,7 +74,7 @@ class Selection:
     """Sorted by id."""
     absent: tuple[str, ...]
     """Ids that the selector or a PVC names and that do not exist in the project; sorted."""
-    claims_cut: bool = False
+    pvcs_truncated: bool = False
     servers: tuple[ServerFacts, ...] = ()
     """The selected servers, without excluded ones. Their `volume_ids` include the root disks that are selected."""
     excluded: frozenset[VolumeId] = frozenset()
@@ -97,7 +97,7 @@ class Selection:
 
 
 def select_volumes(
-    volumes: Iterable[VolumeFacts], include: Pattern, exclude: Pattern, *, claims_cut: bool = False
+    volumes: Iterable[VolumeFacts], include: Pattern, exclude: Pattern, *, pvcs_truncated: bool = False
 ) -> Selection:
     """Select what `include` matches and `exclude` does not. Skip temporary volumes and those in a transient status."""
     present: set[VolumeId] = set()
@@ -111,15 +111,15 @@ def select_volumes(
     return Selection(
         volumes=tuple(sorted(chosen, key=lambda each: each.id)),
         absent=tuple(sorted(include.ids - present)),
-        claims_cut=claims_cut,
+        pvcs_truncated=pvcs_truncated,
         excluded=frozenset(excluded),
     )
 
 
-def limit_volumes(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
-    """Return up to `most` IDs. Prefer `known` volumes, which have backups, so that new ones never displace them."""
+def limit_volumes(volumes: Iterable[VolumeFacts], maximum: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
+    """Return up to `maximum` IDs. Prefer `known` volumes, which have backups, so that new ones never displace them."""
     ids = sorted((each.id for each in volumes), key=lambda each: (each not in known, each))
-    return tuple(sorted(ids[:most]))
+    return tuple(sorted(ids[:maximum]))
 
 
 def protectable_ids(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
@@ -152,7 +152,7 @@ _VOLUME_ID_CHARS = 13
 """Number of characters of the volume's UUID in a name: 48 bits, enough to distinguish the volumes of a project."""
 
 
-class ChildState(StrEnum):
+class PolicyBackupState(StrEnum):
     WORKING = "Working"
     GOOD = "Good"
     """Completed. For a drill, the restored data matched the backup."""
@@ -175,17 +175,17 @@ class VolumeIdentity:
 
     origin: str
     name: str = ""
-    claim: str = ""
+    pvc: str = ""
     """namespace/name"""
 
     def is_called(self, other: VolumeIdentity) -> bool:
         """Return True if both have the same PVC or, without PVCs, the same name."""
-        return self.claim == other.claim and bool(self.claim or (self.name and self.name == other.name))
+        return self.pvc == other.pvc and bool(self.pvc or (self.name and self.name == other.name))
 
 
-def identity_of(volume_id: str, name: str, metadata: Mapping[str, str], claim: str = "") -> VolumeIdentity:
-    claim = claim or "/".join(source_pvc({}, metadata) or ())
-    return VolumeIdentity(*map(sys.intern, (origin_volume_id(volume_id, metadata), name, claim)))
+def identity_of(volume_id: str, name: str, metadata: Mapping[str, str], pvc: str = "") -> VolumeIdentity:
+    pvc = pvc or "/".join(source_pvc({}, metadata) or ())
+    return VolumeIdentity(*map(sys.intern, (origin_volume_id(volume_id, metadata), name, pvc)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,14 +206,14 @@ class RetryAttempt:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Child:
+class PolicyBackup:
     """One VolumeBackup that a policy has created, or the VolumeRestore that drills it."""
 
     name: str
     uid: str
     volume_id: VolumeId
     run_at: datetime
-    state: ChildState
+    state: PolicyBackupState
     point_at: datetime
     """When its snapshot was taken; until that is known, the time of its run."""
     ended_at: datetime | None = None
@@ -275,11 +275,11 @@ class Child:
     """True if its run, or the run that it retries, was outside the schedule; see `lineage.is_unscheduled_run`."""
     snapshot_at: datetime | None = field(default=None, compare=False)
     """The time of its snapshot by the cloud's clock."""
-    uncorrected: Child | None = field(default=None, compare=False)
+    uncorrected: PolicyBackup | None = field(default=None, compare=False)
     """Set if `policy.clock_jumps` has corrected its times."""
 
     @property
-    def as_recorded(self) -> Child:
+    def as_recorded(self) -> PolicyBackup:
         """Return the backup with the times that its object has."""
         if self.uncorrected is None:
             return self
@@ -305,7 +305,7 @@ CREATED_ANNOTATION = "cinderbank.io/created-for-run-at"
 """The creation time, as a `run_label`, of a backup that a policy creates long after the time of its run."""
 
 
-def run_number(children: Collection[Child], run_at: datetime) -> int:
+def run_number(children: Collection[PolicyBackup], run_at: datetime) -> int:
     """Return the number that the backups of this run have, or else the next one."""
     numbers = (each.run_number for each in children if each.first_run_at == run_at)
     return max(numbers, default=max((each.run_number for each in children), default=0) + 1)
@@ -385,14 +385,14 @@ def is_reserved_label(key: str) -> bool:
     return key.startswith(RESERVED_LABEL_PREFIXES) or _FLUX.fullmatch(key) is not None
 
 
-def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
+def last_by_volume(children: Iterable[PolicyBackup]) -> dict[VolumeId, PolicyBackup]:
     return {each.volume_id: each for each in sorted(children, key=lambda each: each.run_order)}
 
 
-def newest_good_backups(children: Iterable[Child]) -> dict[VolumeId, Child]:
-    found: dict[VolumeId, Child] = {}
+def newest_good_backups(children: Iterable[PolicyBackup]) -> dict[VolumeId, PolicyBackup]:
+    found: dict[VolumeId, PolicyBackup] = {}
     for child in children:
-        if child.state is ChildState.GOOD:
+        if child.state is PolicyBackupState.GOOD:
             best = found.get(child.volume_id)
             if best is None or (child.point_at, child.name) > (best.point_at, best.name):
                 found[child.volume_id] = child

@@ -94,7 +94,7 @@ class BackupProvenance:
     run: str = ""
     """The value of `lineage.RUN_TAG`."""
     volume_name: str = ""
-    claim: str = ""
+    pvc: str = ""
     """NAMESPACE/NAME of the backed-up PVC."""
     is_unscheduled: bool = False
     """True if its tags show a policy's run outside the schedule."""
@@ -137,7 +137,7 @@ class Bank(Protocol):
         there is none and the bank has families, call `find_kinship` and pin the backup of a related volume. An existing
         intent is not changed. Idempotent until the session ends."""
 
-    def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
+    def commit(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         """Commit a session whose manifest exists (rules W5 to W7), and return `sha256:<hex>` of the manifest.
         Idempotent for the same manifest. Raise SourceGone (SessionBroken) without an intent or a commit record."""
 
@@ -165,8 +165,8 @@ class Bank(Protocol):
         skipped. Raise InvalidSpec if one of them only lacks its encryption key. Read-only.
         """
 
-    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
-        """Return why the bank has or may have a backup of the PVC `claim` (namespace, name). Read-only. Return "" only
+    def doubt_about(self, pvc: tuple[str, str], bank_id: str) -> str:
+        """Return why the bank has or may have a backup of the PVC `pvc` (namespace, name). Read-only. Return "" only
         if the bank has the ID `bank_id` and it is proven that no volume of any site belonged to the PVC."""
 
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:

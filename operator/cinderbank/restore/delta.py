@@ -1,7 +1,7 @@
 """A delta restore: the new volume starts as a clone of a local volume, and the job fetches only the chunks that differ.
 
 The clone takes the place of the empty volume of a direct transport, so it is marked, written and cleaned up in the same
-way. If it cannot be used, `RestoreMemory.delta_from` is cleared, the clone is deleted, and a full restore follows.
+way. If it cannot be used, `RestoreState.delta_from` is cleared, the clone is deleted, and a full restore follows.
 With the Ceph transport, the clone is made from a temporary snapshot if possible: see delta_snapshot.py.
 """
 
@@ -19,7 +19,7 @@ from cinderbank.restore.delta_snapshot import (
 )
 from cinderbank.restore.delta_source import choose_source, find_related_volumes
 from cinderbank.restore.placement import SUBSTITUTION_REASONS, PlacementReason, VolumePlacement, with_warning
-from cinderbank.restore.steps import CreateVolume, PinBackup, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import CreateVolume, PinBackup, RestoreObserved, RestoreState
 from cinderbank.restore.unfinished import unfinished_volumes
 from cinderbank.runs import intents
 from cinderbank.runs.retry import SCHEDULE, cinder_failure
@@ -101,13 +101,13 @@ class CloneVolume(Effect):
     source_id: VolumeId
     wanted: CreateVolume
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
-            return intents.record_id(memory, self.intent, self.send(context.cinder).id)
+            return intents.record_id(state, self.intent, self.send(context.cinder).id)
         except CinderbankError as error:
             if not is_refused_for_good(o, error):
                 raise
-            return GiveUpDelta(error.message).perform(o, context, intents.mark_done(memory, self.intent))
+            return GiveUpDelta(error.message).perform(o, context, intents.mark_done(state, self.intent))
 
     def send(self, cinder: Cinder) -> VolumeFacts:
         it = self.wanted
@@ -122,14 +122,14 @@ class GiveUpDelta(Step):
 
     why: str
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         warning = _full_restore_warning(self.why)
         context.records.event(warning.reason, warning.message, warning=True)
-        memory = intents.reset_tries(intents.drop(memory, intents.TRANSFER_ERRORS), intents.VOLUME)
-        placement = required(memory.placement)
+        state = intents.reset_tries(intents.drop(state, intents.TRANSFER_ERRORS), intents.VOLUME)
+        placement = required(state.placement)
         still_true = tuple(each for each in placement.warnings if each.reason != SNAPSHOT_NOT_USED)
         placement = with_warning(replace(placement, warnings=still_true), warning)
-        return replace(memory, delta_from=None, delta_uses_snapshot=None, placement=placement, furthest_bytes=None)
+        return replace(state, delta_from=None, delta_uses_snapshot=None, placement=placement, furthest_bytes=None)
 
 
 def fall_back_from_delta(o: RestoreObserved) -> Step | None:
@@ -140,7 +140,7 @@ def fall_back_from_delta(o: RestoreObserved) -> Step | None:
         return end_transfer(o) or clean_device(o, [volume]) or delete_volumes(o, [volume])
     if why := _why_snapshot_unusable(o, volume):
         return GiveUpSnapshot(why)
-    if o.memory.delta_from and (why := _why_unusable(o, volume)):
+    if o.state.delta_from and (why := _why_unusable(o, volume)):
         return GiveUpDelta(why)
     return release_delta_snapshot(o)
 
@@ -150,34 +150,34 @@ def _is_abandoned_clone(o: RestoreObserved, volume: VolumeFacts) -> bool:
     if not o.request.delta or volume not in unfinished_volumes(o):
         return False
     if volume.snapshot_id:
-        return not o.memory.delta_uses_snapshot
-    return volume.source_volume_id is not None and o.memory.delta_from is None
+        return not o.state.delta_uses_snapshot
+    return volume.source_volume_id is not None and o.state.delta_from is None
 
 
 def _why_snapshot_unusable(o: RestoreObserved, volume: VolumeFacts | None) -> str:
     """Return why only a direct clone can still help, or "". Glance can use neither."""
-    if not o.memory.delta_uses_snapshot or not o.memory.is_direct:
+    if not o.state.delta_uses_snapshot or not o.state.is_direct:
         return ""
-    if not traits_of(o.memory.transport).opens_storage:
-        return f"the restore continues with the {o.memory.transport} transport"
+    if not traits_of(o.state.transport).opens_storage:
+        return f"the restore continues with the {o.state.transport} transport"
     if volume is not None and volume.status == "error":
         return f"volume {volume.id}, which was created from the snapshot, went into status error"
     return ""
 
 
 def _why_unusable(o: RestoreObserved, clone: VolumeFacts | None) -> str:
-    if not o.memory.is_direct:
+    if not o.state.is_direct:
         return _NEEDS_TRANSPORT
     if clone is not None and clone.status == "error":
-        what = f"the clone of volume {o.memory.delta_from} went into status error"
+        what = f"the clone of volume {o.state.delta_from} went into status error"
         return cinder_failure(o, what, DELTA_NOT_USED, clone.id, SCHEDULE).message
-    planned_type = required(o.memory.placement).volume_type
+    planned_type = required(o.state.placement).volume_type
     if clone and clone in unfinished_volumes(o) and planned_type and clone.volume_type not in ("", planned_type):
-        return f'volume {o.memory.delta_from} was retyped to "{clone.volume_type}"'
+        return f'volume {o.state.delta_from} was retyped to "{clone.volume_type}"'
     if isinstance(o.transfer, JobFailed) and o.transfer.reason in _UNUSABLE_CLONE:
         return o.transfer.message
     try:
-        attaches = traits_of(o.memory.transport).attaches_volume
+        attaches = traits_of(o.state.transport).attaches_volume
         step = (attaches and check_attachment(o, intents.TRANSFER, is_needed=False)) or transfer_step(o)
     except ResourceFailed as error:  # the last attempt has failed
         return error.message if error.reason in CLONE_FAILURES else ""

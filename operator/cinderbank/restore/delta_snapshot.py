@@ -1,7 +1,7 @@
 """The temporary snapshot of the old volume, from which a delta restore with the Ceph transport creates its volume.
 
 Cinder's RBD driver never frees the parent of a direct clone, but it cleans up after a snapshot (ADR 58). If the snapshot
-cannot be used, `RestoreMemory.delta_uses_snapshot` is cleared, and the old volume is cloned directly.
+cannot be used, `RestoreState.delta_uses_snapshot` is cleared, and the old volume is cloned directly.
 
 Deleting the snapshot can flatten the new volume, which copies all its data. So a restore is Completed first. It keeps
 its finalizer and the intent DELTA_SNAPSHOT until Cinder no longer lists the snapshot.
@@ -15,7 +15,7 @@ from cinderbank.errors import CinderbankError, Conflict, OverQuota, Permanent, U
 from cinderbank.facts import SNAPSHOT_NOT_USED, RunWarning, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.placement import with_warning
-from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import CreateVolume, RestoreObserved, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.intents import DELTA_SNAPSHOT, RESTORE_TAG
 from cinderbank.runs.quota_steps import CLEANUP_STUCK_AFTER, TOO_SMALL_SINCE
@@ -54,7 +54,7 @@ def is_refused(error: CinderbankError) -> bool:
 def is_refused_for_good(o: RestoreObserved, error: CinderbankError) -> bool:
     if isinstance(error, Permanent):
         return True
-    return is_refused(error) and o.now - required(o.memory.started_at) >= _BUSY_TIMEOUT
+    return is_refused(error) and o.now - required(o.state.started_at) >= _BUSY_TIMEOUT
 
 
 # Observation.
@@ -62,13 +62,13 @@ def is_refused_for_good(o: RestoreObserved, error: CinderbankError) -> bool:
 
 def with_delta_snapshots(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the restore's snapshots, if it may have any, and record in its intents whether one remains."""
-    memory = seen.memory
-    may_appear_late = intents.find(memory, intents.LOST + DELTA_SNAPSHOT) is not None
-    if not (needs_snapshot(memory) or intents.has_delta_snapshot(memory) or may_appear_late):
+    state = seen.state
+    may_appear_late = intents.find(state, intents.LOST + DELTA_SNAPSHOT) is not None
+    if not (needs_snapshot(state) or intents.has_delta_snapshot(state) or may_appear_late):
         return seen
-    find = _own_snapshots if memory.standby is None else _inherited_snapshots
+    find = _own_snapshots if state.standby is None else _inherited_snapshots
     seen = replace(seen, delta_snapshots=find(seen, context.cinder))
-    return replace(seen, memory=_record_snapshots(seen))
+    return replace(seen, state=_record_snapshots(seen))
 
 
 def _own_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFacts]:
@@ -79,7 +79,7 @@ def _own_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFacts]:
 
 def _inherited_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFacts]:
     """Find the snapshot that came with a standby's volume. The standby deletes it too, unless that is gone."""
-    intent = intents.find(o.memory, DELTA_SNAPSHOT)
+    intent = intents.find(o.state, DELTA_SNAPSHOT)
     if intent is None or not intent.resource_id:
         return []
     found = cinder.find_snapshot(SnapshotId(intent.resource_id))
@@ -87,22 +87,22 @@ def _inherited_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFac
     return [found] if found and intents.is_delta_snapshot_name(found.name) else []
 
 
-def needs_snapshot(memory: RestoreMemory) -> bool:
+def needs_snapshot(state: RestoreState) -> bool:
     """Return True while a job may still write a volume from the snapshot. A reserved volume has all its data."""
-    return bool(memory.delta_uses_snapshot) and memory.outcome is None and memory.swap is None
+    return bool(state.delta_uses_snapshot) and state.outcome is None and state.rollback is None
 
 
-def _record_snapshots(o: RestoreObserved) -> RestoreMemory:
-    memory = o.memory
+def _record_snapshots(o: RestoreObserved) -> RestoreState:
+    state = o.state
     ids = [each.id for each in o.delta_snapshots]
-    if ids and not intents.has_delta_snapshot(memory):
+    if ids and not intents.has_delta_snapshot(state):
         # An unanswered request has taken effect late, or the status was emptied.
-        return intents.put(memory, StepIntent(DELTA_SNAPSHOT, o.now, resource_id=ids[0], seen=True))
+        return intents.put(state, StepIntent(DELTA_SNAPSHOT, o.now, resource_id=ids[0], seen=True))
     if ids:
-        return intents.record_listing(memory, DELTA_SNAPSHOT, ids)
-    if needs_snapshot(memory) or intents.unsettled_seconds(memory, DELTA_SNAPSHOT, o.now) > 0:
-        return memory
-    return intents.drop(intents.drop(memory, DELTA_SNAPSHOT), DeleteSnapshot.intent)
+        return intents.record_listing(state, DELTA_SNAPSHOT, ids)
+    if needs_snapshot(state) or intents.unsettled_seconds(state, DELTA_SNAPSHOT, o.now) > 0:
+        return state
+    return intents.drop(intents.drop(state, DELTA_SNAPSHOT), DeleteSnapshot.intent)
 
 
 # Creation.
@@ -114,12 +114,12 @@ class GiveUpSnapshot(Step):
 
     why: str
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         message = f"the old volume is cloned without a snapshot (docs/delta.md#what-stays-in-ceph): {self.why}"
         context.records.event(SNAPSHOT_NOT_USED, message, warning=True)
-        placement = with_warning(required(memory.placement), RunWarning(SNAPSHOT_NOT_USED, message))
-        memory = intents.reset_tries(intents.drop(memory, TOO_SMALL_SINCE), intents.VOLUME)
-        return replace(memory, delta_uses_snapshot=None, placement=placement)
+        placement = with_warning(required(state.placement), RunWarning(SNAPSHOT_NOT_USED, message))
+        state = intents.reset_tries(intents.drop(state, TOO_SMALL_SINCE), intents.VOLUME)
+        return replace(state, delta_uses_snapshot=None, placement=placement)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +128,7 @@ class SnapshotOldVolume(Effect):
     durable = True
     volume_id: VolumeId
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         uid = o.identity.uid
         try:
             snapshot = context.cinder.create_snapshot(
@@ -140,8 +140,8 @@ class SnapshotOldVolume(Effect):
         except CinderbankError as error:
             if not (isinstance(error, OverQuota) or is_refused_for_good(o, error)):
                 raise
-            return GiveUpSnapshot(error.message).perform(o, context, intents.drop(memory, self.intent))
-        return intents.record_id(memory, self.intent, snapshot.id)
+            return GiveUpSnapshot(error.message).perform(o, context, intents.drop(state, self.intent))
+        return intents.record_id(state, self.intent, snapshot.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,14 +153,14 @@ class CloneSnapshot(Effect):
     snapshot: SnapshotFacts
     wanted: CreateVolume
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
-            return intents.record_id(memory, self.intent, self.send(context.cinder).id)
+            return intents.record_id(state, self.intent, self.send(context.cinder).id)
         except CinderbankError as error:
             # The snapshot itself may have taken the gigabytes that the volume lacks, so waiting would never end.
             if not (isinstance(error, OverQuota) or is_refused_for_good(o, error)):
                 raise
-            return GiveUpSnapshot(error.message).perform(o, context, intents.mark_done(memory, self.intent))
+            return GiveUpSnapshot(error.message).perform(o, context, intents.mark_done(state, self.intent))
 
     def send(self, cinder: Cinder) -> VolumeFacts:
         it = self.wanted
@@ -172,7 +172,7 @@ class CloneSnapshot(Effect):
 
 def clone_without_snapshot_quota(o: RestoreObserved) -> Step | None:
     """Give up the snapshot if it needs a quota that is short, because the user's data must not wait for that."""
-    if not o.memory.delta_uses_snapshot or o.shortage is None:
+    if not o.state.delta_uses_snapshot or o.shortage is None:
         return None
     short = sorted(name for name in o.shortage.quotas if name.startswith(_SNAPSHOT_QUOTAS))
     return GiveUpSnapshot(f"quota {', '.join(short)} has no room for it") if short else None
@@ -184,7 +184,7 @@ def create_from_snapshot(o: RestoreObserved, source_id: VolumeId, wanted: Create
     if snapshot is None:
         if wait := wait_for_create(o, DELTA_SNAPSHOT):
             return wait
-        if intents.made_something(o.memory, DELTA_SNAPSHOT):
+        if intents.made_something(o.state, DELTA_SNAPSHOT):
             return GiveUpSnapshot(f"the snapshot of volume {source_id} has disappeared")
         return SnapshotOldVolume(source_id)
     if snapshot.status == "available":
@@ -211,7 +211,7 @@ class TryDeleteSnapshot(DeleteSnapshot):
 def release_delta_snapshot(o: RestoreObserved) -> TryDeleteSnapshot | None:
     """Free the quota of a snapshot that a restore in progress no longer needs. Never wait."""
     snapshot = next((each for each in o.delta_snapshots if each.status in _DELETABLE), None)
-    if snapshot is None or needs_snapshot(o.memory):
+    if snapshot is None or needs_snapshot(o.state):
         return None
     step = throttle_delete(o, TryDeleteSnapshot(snapshot.id))
     return None if isinstance(step, Wait) else step
@@ -219,9 +219,9 @@ def release_delta_snapshot(o: RestoreObserved) -> TryDeleteSnapshot | None:
 
 def delete_delta_snapshot(o: RestoreObserved) -> Step | None:
     """Return the next step to delete the snapshot of a restore that has its outcome. None once it is gone."""
-    if not intents.has_delta_snapshot(o.memory):
+    if not intents.has_delta_snapshot(o.state):
         return None
-    if o.is_offline and o.memory.is_final:
+    if o.is_offline and o.state.is_final:
         return BackOff(Unavailable("it is not known whether the temporary snapshot is deleted"))
     if not o.delta_snapshots:
         return wait_until_settled(o, DELTA_SNAPSHOT)

@@ -15,7 +15,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsu
 from cinderbank.facts import ENCRYPTION_TAG, GIB, RunWarning, VolumeEncryption, VolumeFacts, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import PlacementReason, VolumePlacement
-from cinderbank.restore.steps import CREATING_STATUSES, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import CREATING_STATUSES, RestoreObserved, RestoreRequest, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.image_format import ENCRYPTED_AS_RAW
 from cinderbank.runs.rules import existing_images, remove_failed, throttle_delete, wait_before_retry, wait_for_create
@@ -30,18 +30,18 @@ class CreateSecret(Effect):
     intent = intents.SECRET
     durable = True
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        key = context.bank.escrowed_key(required(memory.site), required(memory.backup_id))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        key = context.bank.escrowed_key(required(state.site), required(state.backup_id))
         secret_id = context.key_manager.create_secret(secret_mark(o.identity.uid), key)
-        return intents.record_id(memory, self.intent, secret_id)
+        return intents.record_id(state, self.intent, secret_id)
 
 
 def with_secrets(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
     """Add our secret and the encryption of the new volumes, if the backup is of an encrypted volume."""
-    source = seen.memory.source
-    if seen.memory.required_encryption and not cleaning:
+    source = seen.state.source
+    if seen.state.required_encryption and not cleaning:
         return replace(seen, encryptions=_read_encryptions(seen, context))
-    if intents.find(seen.memory, intents.SECRET) is None and (cleaning or source is None or source.encryption is None):
+    if intents.find(seen.state, intents.SECRET) is None and (cleaning or source is None or source.encryption is None):
         return seen  # a missing key manager must not block the clean-up
     try:
         return replace(
@@ -61,11 +61,11 @@ def _read_encryptions(o: RestoreObserved, context: ReconcileContext) -> dict[Vol
 
 
 def is_encrypted(o: RestoreObserved) -> bool:
-    return o.memory.source is not None and o.memory.source.encryption is not None
+    return o.state.source is not None and o.state.source.encryption is not None
 
 
 def require_encryption_status(o: RestoreObserved) -> None:
-    source = o.memory.source
+    source = o.state.source
     if source is None or not source.encrypted or source.encryption is not None:
         return
     message = (
@@ -110,9 +110,9 @@ def delete_unused_secret(o: RestoreObserved) -> Step | None:
 
 def check_volume_encryption(o: RestoreObserved, volume: VolumeFacts) -> None:
     """Raise InvalidSpec if the new volume is encrypted differently from the backed-up one, or may be truncated."""
-    if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.is_direct):
-        require_header_space(volume.size_gib, required(o.memory.size_bytes))
-    wanted, found = (required(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id))
+    if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.state.is_direct):
+        require_header_space(volume.size_gib, required(o.state.size_bytes))
+    wanted, found = (required(o.state.source).encryption or o.state.required_encryption, o.encryptions.get(volume.id))
     if wanted is None:
         return
     if found is None or not volume.encrypted:

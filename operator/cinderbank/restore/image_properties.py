@@ -16,7 +16,7 @@ from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota
 from cinderbank.facts import RunWarning, VolumeFacts, VolumeId
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.placement import MAX_WARNINGS
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreObserved, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
 from cinderbank.runs.state import required
@@ -30,12 +30,12 @@ class PutBack(Effect):
 
     volume_id: VolumeId
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
             self.change(context.cinder)
         except (InvalidSpec, Unsupported, Forbidden) as error:
             raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
-        return memory
+        return state
 
     @abstractmethod
     def change(self, cinder: Cinder) -> None: ...
@@ -121,13 +121,13 @@ class NoteLosses(Step):
     message: str
     """Empty if it lacks nothing any more."""
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        placement = required(memory.placement)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        placement = required(state.placement)
         warnings = tuple(each for each in placement.warnings if each.reason != NOT_RESTORED)
         if self.message:
             context.records.event(NOT_RESTORED, self.message, warning=True)
             warnings = (*warnings[: MAX_WARNINGS - 1], RunWarning(NOT_RESTORED, self.message))
-        return replace(memory, placement=replace(placement, warnings=warnings))
+        return replace(state, placement=replace(placement, warnings=warnings))
 
 
 ATTACHMENT_KEYS = frozenset({"attached_mode", "readonly"})
@@ -182,10 +182,10 @@ def next_step_for_properties(
     the losses, then None. `metadata` is what the volume should have."""
     corrections = list(property_differences(o, volume, metadata))
     for step, _ in corrections:
-        if intents.count_tries(o.memory, step.intent) <= o.request.retry_limit:
+        if intents.count_tries(o.state, step.intent) <= o.request.retry_limit:
             return step
     lost = "; ".join([*(message for _, message in corrections), *_describe_omitted(o, volume)])
-    is_noted = any(each.reason == NOT_RESTORED for each in required(o.memory.placement).warnings)
+    is_noted = any(each.reason == NOT_RESTORED for each in required(o.state.placement).warnings)
     return None if is_noted == bool(lost) else NoteLosses(lost)
 
 
@@ -193,7 +193,7 @@ def property_differences(
     o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None
 ) -> Iterator[tuple[PutBack, str]]:
     """Yield a correcting step and a failure message for each property that differs from the backed-up volume's."""
-    source, bootable = o.memory.source, o.request.bootable
+    source, bootable = o.state.source, o.request.bootable
     if bootable is None and source is not None:
         bootable = source.bootable
     if bootable is not None and volume.bootable != bootable:
@@ -212,6 +212,6 @@ def property_differences(
 
 
 def _describe_omitted(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
-    original = required(o.memory.source).image_metadata.keys() - {_SIGNATURE_KEY}
+    original = required(o.state.source).image_metadata.keys() - {_SIGNATURE_KEY}
     if keys := [key for key in original if not is_restored_property(key) and key not in volume.image_metadata]:
         yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({format_keys(keys)})"

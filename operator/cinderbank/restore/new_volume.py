@@ -16,17 +16,17 @@ from cinderbank.runs.steps import Step
 
 
 def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
-    source, placement = required(o.memory.source), required(o.memory.placement)
+    source, placement = required(o.state.source), required(o.state.placement)
     description = o.request.description
     metadata = {**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid}
     # A repeated command uses a marked volume instead of the backup, so it must be whole, stay, and belong to no PVC.
-    if not (o.request.salvage or o.request.drill or o.request.claim):
+    if not (o.request.salvage or o.request.drill or o.request.pvc):
         metadata[RESTORED_BACKUP_ID] = o.backup_id
     create = CreateVolume(
         image_id=image_id,
         name=volume_name(o, source),
         description=source.description if description is None else description,
-        size_gib=o.memory.target_gib or o.request.size_gib or size_gib(required(o.memory.size_bytes)),
+        size_gib=o.state.target_gib or o.request.size_gib or size_gib(required(o.state.size_bytes)),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
         metadata=metadata,
@@ -36,12 +36,12 @@ def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> Create
 
 def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
-    source_id = o.memory.delta_from
-    is_retry = intents.count_tries(o.memory, intents.VOLUME) > 0  # a fallback resets the tries
+    source_id = o.state.delta_from
+    is_retry = intents.count_tries(o.state, intents.VOLUME) > 0  # a fallback resets the tries
     if is_retry and (wait := wait_before_retry(o, intents.VOLUME, error)):
         return wait
     if source_id is None:
         return create
-    if o.memory.delta_uses_snapshot:
+    if o.state.delta_uses_snapshot:
         return create_from_snapshot(o, source_id, create)
     return CloneVolume(source_id, create)

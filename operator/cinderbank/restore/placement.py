@@ -20,7 +20,7 @@ class PlacementReason(StrEnum):
     MAPPED = "Mapped"
     SAME_NAME = "SameName"
     DEFAULT = "Default"
-    CLAIM = "Claim"
+    PVC = "Claim"
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ def _require_offered(
     if name in offered:
         return
     path = f"spec.{'target' if chosen_by is PlacementReason.REQUESTED else 'mappings'}.{field}"
-    names = format_names(offered, most=MAX_NAMES_SHOWN) or "none"
+    names = format_names(offered, maximum=MAX_NAMES_SHOWN) or "none"
     raise InvalidSpec(
         f'{path} names the {noun} "{name}", which does not exist for this project; it has {names}.'
         " Use one of them in a new VolumeRestore",
@@ -132,7 +132,7 @@ class PreflightFacts:
 
 @dataclass(frozen=True, slots=True)
 class DryRunPlan:
-    """What a restore would do. Its backup, placement and transport are in `RestoreMemory`."""
+    """What a restore would do. Its backup, placement and transport are in `RestoreState`."""
 
     size_gib: int
     bytes_to_move: int

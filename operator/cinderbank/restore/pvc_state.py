@@ -66,8 +66,8 @@ class RollbackState:
     old_volume: str = ""
     """The name of the retained PersistentVolume."""
     old_volume_id: str = ""
-    claim_uid: str = ""
-    claim_fields: str = ""
+    pvc_uid: str = ""
+    pvc_fields: str = ""
     """`PvcFacts.fields` of the old PVC."""
     stateful_set: str = ""
     """The StatefulSet whose Pod used the old PVC, until it was woken."""
@@ -88,7 +88,7 @@ class PeerRestore:
     name: str
     uid: str
     created: str
-    claim: str
+    pvc: str
     mode: PvcMode = PvcMode.CREATE
     set: RollbackSet | None = None
     stage: RollbackStage | None = None

@@ -42,7 +42,7 @@ from cinderbank.restore.pvc.rollback_steps import Advance
 from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, with_absence_check, with_retained_volume
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
-from cinderbank.restore.rules import next_step, with_updated_memory
+from cinderbank.restore.rules import next_step, with_updated_state
 from cinderbank.restore.standby.observe import with_leased_volume, with_offer, with_offers
 from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
@@ -54,9 +54,9 @@ from cinderbank.restore.steps import (
     PinReader,
     ProveImage,
     RestoreContext,
-    RestoreMemory,
     RestoreObserved,
     RestoreRequest,
+    RestoreState,
     UnpinReader,
     read_shared,
 )
@@ -91,43 +91,43 @@ _UNCHECKED = ChunkPresence(0, 0, 0)
 
 def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add everything that the restore's current state needs to the observation. Errors of the ports propagate."""
-    identity, request, memory = seen.identity, seen.request, seen.memory
+    identity, request, state = seen.identity, seen.request, seen.state
     if identity.deleting and not identity.has_finalizer:
         return seen
-    if memory.is_final:
+    if state.is_final:
         return _observe_ended(seen, context)
-    if request.dry_run and memory.plan is not None and not memory.intents:
+    if request.dry_run and state.plan is not None and not state.intents:
         return seen  # it has its plan, and has created nothing that it would have to clean up
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
-    if memory.swap is not None and memory.outcome is None:
+    if state.rollback is not None and state.outcome is None:
         with _retry_permanent_errors():
-            return _observe_rollback(seen, context, memory.swap.stage)
-    if cleaning and memory.source is None:
-        return seen if memory.claim is None else with_pvc(_with_new_volume(seen, context), context)
+            return _observe_rollback(seen, context, state.rollback.stage)
+    if cleaning and state.source is None:
+        return seen if state.pvc is None else with_pvc(_with_new_volume(seen, context), context)
     if request.undoes is not None:
         return observe_undo(seen, context)
-    if memory.is_empty:
+    if state.is_empty:
         return observe_empty(seen, context)
-    if memory.source is None:
+    if state.source is None:
         return _observe_plan(seen, context)
     if seen.uses_standby:
         return _observe_standby(seen, context, cleaning=cleaning)
-    if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
+    if not cleaning and intents.is_done(state, intents.PIN) and not intents.has_created(state):
         seen = request_admission(seen, context, with_quota_to_begin)
-        if seen.no_room or seen.shortage:
+        if seen.queue_error or seen.shortage:
             context.bank.heartbeat(identity.uid)
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
 
 
 def _observe_ended(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    identity, request, memory, uid = seen.identity, seen.request, seen.memory, seen.identity.uid
+    identity, request, state, uid = seen.identity, seen.request, seen.state, seen.identity.uid
     deletes = identity.deleting and request.on_delete is OnDelete.DELETE
     seen = with_delta_snapshots(seen, context)
-    if deletes or intents.has_lost(memory):
+    if deletes or intents.has_lost(state):
         seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
-    if intents.has_lost(memory):
+    if intents.has_lost(state):
         seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
         seen = with_drill_images(seen, context) if request.drill else seen
     return with_pvc(seen, context) if deletes else seen
@@ -137,10 +137,10 @@ def _observe_standby(seen: RestoreObserved, context: ReconcileContext, *, cleani
     if not cleaning:
         seen = with_offer(seen, context)
         needs_job = any(each.lease and not may_need_no_job(seen, each) for each in seen.offers)
-        if needs_job and not intents.has_created(seen.memory):
-            seen = replace(seen, no_room=context.take_turn())
-        if seen.no_room or (is_waiting(seen) and seen.memory.transport):
-            if intents.is_done(seen.memory, intents.PIN):
+        if needs_job and not intents.has_created(seen.state):
+            seen = replace(seen, queue_error=context.take_turn())
+        if seen.queue_error or (is_waiting(seen) and seen.state.transport):
+            if intents.is_done(seen.state, intents.PIN):
                 with suppress(CinderbankError):
                     context.bank.heartbeat(seen.identity.uid)
             return seen
@@ -164,10 +164,10 @@ def _with_new_volume(seen: RestoreObserved, context: ReconcileContext) -> Restor
 
 def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: RollbackStage) -> RestoreObserved:
     """Observe a restore whose volume is reserved. Read little: an application may be down, or the wait may be long."""
-    memory = seen.memory
-    if stage is RollbackStage.RESERVED and intents.may_hold_pin(memory):
+    state = seen.state
+    if stage is RollbackStage.RESERVED and intents.may_hold_pin(state):
         seen = replace(seen, transfer=context.transfers.observe())
-        if not memory.is_direct:
+        if not state.is_direct:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
     if stage is RollbackStage.RESERVED:
         with suppress(CinderbankError):  # the PVC must not wait for the snapshot, which the clean-up deletes otherwise
@@ -185,7 +185,7 @@ def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: R
     if seen.persistent_volume is None or not needs_checks(seen):
         return seen
     try:
-        return with_rollback_checks(seen, context, required(memory.claim), seen.persistent_volume.size_gib)
+        return with_rollback_checks(seen, context, required(state.pvc), seen.persistent_volume.size_gib)
     except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a revert
         # An earlier release's RBAC also means that the admission guard is not installed.
         return replace(seen, checks=RollbackChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
@@ -202,7 +202,7 @@ def _read_unless_reverting(
         return read(o, context)
     except CinderbankError as error:
         failed = replace(o, cloud_failure=f"the new volume cannot be read: {error.message}")
-        if o.memory.failures < MIN_FAILURES_TO_REVERT or not should_revert(failed):
+        if o.state.failures < MIN_FAILURES_TO_REVERT or not should_revert(failed):
             raise
         return failed
 
@@ -222,12 +222,12 @@ def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreOb
 
 
 def _with_pvc_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    if seen.request.claim is None or seen.offered is None:
+    if seen.request.pvc is None or seen.offered is None:
         return seen
     seen = with_file_system(seen, context, proposed_pvc(seen))
     gib = seen.request.size_gib or size_gib(required(seen.found).size_bytes)
     if seen.request.mode is PvcMode.REPLACE:
-        context.claims.check_replacing(seen.claim, seen.old_volume)
+        context.pvcs.check_replacing(seen.pvc, seen.old_volume)
         seen = with_rollback_checks(with_pods(seen, context), context, proposed_pvc(seen), gib)
     else:
         seen = with_pvc_refusal(seen, context, gib)
@@ -235,14 +235,14 @@ def _with_pvc_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreO
 
 
 def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
-    request, memory, uid = seen.request, seen.memory, seen.identity.uid
+    request, state, uid = seen.request, seen.state, seen.identity.uid
     seen = try_observe(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # A resource cannot exist before its intent is recorded, so it is not listed until then.
-    if cleaning or intents.find(memory, intents.VOLUME) or memory.is_direct:
+    if cleaning or intents.find(state, intents.VOLUME) or state.is_direct:
         tag = (intents.RESTORE_TAG, uid)
         seen = try_observe(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = with_own_volumes(try_observe(seen, lambda o: with_device(o, context, *tag), "volume"))
-    if not memory.is_direct or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
+    if not state.is_direct or intents.find(state, intents.IMAGE) or (cleaning and may_have_image(state)):
         name = intents.restore_image_name(uid)
         seen = try_observe(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     if request.drill:
@@ -253,40 +253,40 @@ def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning:
     if seen.uses_standby:
         seen = try_observe(seen, lambda o: with_leased_volume(o, context))
     if cleaning:
-        has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is PvcMode.REPLACE
+        has_begun = intents.find(state, intents.PERSISTENT_VOLUME) or request.mode is PvcMode.REPLACE
         return with_pvc(seen, context) if has_begun else seen
-    if memory.transport is None:
-        seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
-        for transport in TRANSPORTS if seen.found and memory.no_ceph else ():
+    if state.transport is None:
+        seen = replace(seen, found=context.bank.find(seen.backup_id, state.site))
+        for transport in TRANSPORTS if seen.found and state.no_ceph else ():
             seen = transport.observe(seen, context)
-    if memory.transport is ceph.NAME:
+    if state.transport is ceph.NAME:
         seen = ceph.observe_for_job(seen, context)
     seen = _with_pvc_once_written(seen, context)
     try:
-        if intents.is_done(memory, intents.PIN):
+        if intents.is_done(state, intents.PIN):
             context.bank.heartbeat(uid)
     except CinderbankError:
-        if not is_data_transferred(memory):
+        if not is_data_transferred(state):
             raise
     failed = [(volume, intents.VOLUME) for volume in seen.volumes if "error" in volume.status]
     failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
-    seen = replace(seen, messages=fetch_messages(failed, memory, context.cinder))
-    return with_quota_for(next_step(with_updated_memory(seen)), seen, context) if seen.memory.nodes_project else seen
+    seen = replace(seen, messages=fetch_messages(failed, state, context.cinder))
+    return with_quota_for(next_step(with_updated_state(seen)), seen, context) if seen.state.nodes_project else seen
 
 
 def _with_pvc_once_written(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """An unfinished volume is never handed over, so its PVC does not matter while a Job writes it."""
     has_finished_volume = len(unfinished_volumes(seen)) < len(seen.volumes)
-    if has_finished_volume or intents.find(seen.memory, intents.PERSISTENT_VOLUME):
+    if has_finished_volume or intents.find(seen.state, intents.PERSISTENT_VOLUME):
         return with_pvc_to_bind(seen, context)
     return seen
 
 
 def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the backup and the facts for planning its restore. A selector runs only once: its result is persisted."""
-    request, resolved = seen.request, seen.memory.resolved
-    if request.claim is not None:
-        context.claims.check_allowed()  # before anything is created
+    request, resolved = seen.request, seen.state.resolved
+    if request.pvc is not None:
+        context.pvcs.check_allowed()  # before anything is created
     if request.selector is not None and resolved is None:
         return with_absence_check(replace(seen, selected=context.bank.select(request.selector)), context)
     site = request.site if resolved is None else resolved.site
@@ -311,17 +311,17 @@ def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> Restore
     if (request.salvage or request.drill) and not request.dry_run:
         return seen  # they read the backup even if it is known to be damaged
     chunks = _UNCHECKED if seen.offers else context.bank.find_chunks(description.site, description.backup_id)
-    if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
+    if not chunks.is_intact and context.bank.find(seen.backup_id, site, request.volume_id) is None:
         return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
     if not request.dry_run:
         return replace(seen, survey=PreflightFacts(None, chunks))
-    name = request.volume_name or ("" if request.claim else description.volume_name)
+    name = request.volume_name or ("" if request.pvc else description.volume_name)
     quota = read_shared(context, "quota", cinder.quota_left)  # only for a warning: a reservation reads its own
     return replace(seen, survey=PreflightFacts(quota, chunks, cinder.volumes_named(name) if name else ()))
 
 
 def temporaries(o: RestoreObserved) -> tuple[TempResource, ...]:
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     handed_over = outcome is not None and outcome.phase is Phase.COMPLETED and not o.request.drill
     handed_over = handed_over or (outcome is not None and (must_leave_volume(o) or keeps_volume(o)))
     volumes = () if handed_over else o.volumes
@@ -335,24 +335,24 @@ def temporaries(o: RestoreObserved) -> tuple[TempResource, ...]:
     )
 
 
-def progress(o: RestoreObserved, memory: RestoreMemory) -> TransferProgress | None:
+def progress(o: RestoreObserved, state: RestoreState) -> TransferProgress | None:
     if isinstance(o.transfer, JobRunning | TransferSucceeded):
         return o.transfer.progress
-    is_proven = any(image.id == memory.image_proven for image in o.images)
-    if not is_proven or memory.size_bytes is None:
+    is_proven = any(image.id == state.image_proven for image in o.images)
+    if not is_proven or state.size_bytes is None:
         return None
-    return TransferProgress(bytes_total=memory.size_bytes, bytes_processed=memory.size_bytes)
+    return TransferProgress(bytes_total=state.size_bytes, bytes_processed=state.size_bytes)
 
 
 def restore_conditions(s: ConditionInputs, request: RestoreRequest) -> tuple[Condition, ...]:
     shared = (*kstatus_conditions(s), accepted_condition(s), cleaned_up_condition(s))
-    return (*shared, _verified_condition(s.memory)) if request.drill else shared
+    return (*shared, _verified_condition(s.state)) if request.drill else shared
 
 
-def _verified_condition(memory: RestoreMemory) -> Condition:
+def _verified_condition(state: RestoreState) -> Condition:
     """Return the Verified condition of a drill. A drill that could not run says nothing about the backup."""
-    outcome = memory.outcome
-    if outcome is not None and memory.different is not None:
+    outcome = state.outcome
+    if outcome is not None and state.different is not None:
         return Condition("Verified", "False", "DrillFoundDifference", outcome.message)
     if outcome is not None and outcome.reason == "Verified":
         return Condition("Verified", "True", "RestoreDrill", outcome.message)
@@ -368,20 +368,22 @@ def _is_harmless(step: Step) -> bool:
     if isinstance(step, Conclude):
         return step.outcome.reason == "DryRun"
     if type(step) is Advance:
-        return step.swap.stage is RollbackStage.RESERVED  # a later stage lets the others of its set delete their PVCs
+        return (
+            step.rollback.stage is RollbackStage.RESERVED
+        )  # a later stage lets the others of its set delete their PVCs
     if isinstance(step, PinBackup):
         return step.standby is None  # otherwise the status asks a standby for its volume
     return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume)
 
 
-def _can_status_wait(step: Step, before: RestoreMemory) -> bool:
+def _can_status_wait(step: Step, before: RestoreState) -> bool:
     if before.standby is not None:
         return False  # its VolumeStandby follows the status
     if type(step) in (PinReader, CreateImage, CreateVolume, CreatePersistentVolume):
         return True  # the intent is stored, and leads to the result
     if type(step) is ProveImage:
         return True  # the Job keeps its result until the intent of the volume has stored the proof
-    if type(step) in (CancelTransfer, DeleteImage, UnpinReader) and before.swap is not None:
+    if type(step) in (CancelTransfer, DeleteImage, UnpinReader) and before.rollback is not None:
         return True  # the volume is reserved, and the restore releases whatever it still finds
     return can_status_wait(step, before)
 
@@ -389,7 +391,7 @@ def _can_status_wait(step: Step, before: RestoreMemory) -> bool:
 RESTORE = RunKind(
     observation=RestoreObserved,
     observe=observe,
-    with_updated_memory=with_updated_memory,
+    with_updated_state=with_updated_state,
     next_step=next_step,
     phases=(
         (intents.COMPARE, Phase.COMPARING),

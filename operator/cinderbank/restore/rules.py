@@ -107,7 +107,7 @@ from cinderbank.restore.pvc.without_backup import (
     step_without_backup,
 )
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, initial_memory, transport_for
+from cinderbank.restore.standby.plan import bytes_to_move, choose_offer, initial_state, transport_for
 from cinderbank.restore.standby.rules import return_lease, standby_stage
 from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.restore.steps import (
@@ -182,28 +182,28 @@ def next_step(o: RestoreObserved) -> Step:
     return apply_backoff(o, apply_rules(RULES, o))
 
 
-def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
-    """Return the observation with the observed resources recorded in its persisted state (`memory`)."""
-    memory = o.memory
-    memory = intents.record_listing(memory, intents.VOLUME, [v.id for v in o.volumes])
-    memory = intents.record_listing(memory, intents.IMAGE, [i.id for i in o.images])
-    memory = intents.record_listing(memory, intents.SECRET, o.secrets)
-    memory = with_pvc_intents(o, memory)
-    memory = intents.record_listing(memory, intents.DRILL_IMAGE, [i.id for i in o.drill_images])
+def with_updated_state(o: RestoreObserved) -> RestoreObserved:
+    """Return the observation with the observed resources recorded in its persisted state (`state`)."""
+    state = o.state
+    state = intents.record_listing(state, intents.VOLUME, [v.id for v in o.volumes])
+    state = intents.record_listing(state, intents.IMAGE, [i.id for i in o.images])
+    state = intents.record_listing(state, intents.SECRET, o.secrets)
+    state = with_pvc_intents(o, state)
+    state = intents.record_listing(state, intents.DRILL_IMAGE, [i.id for i in o.drill_images])
     # A late request may create a second volume at any moment. The first one that was listed stays the restored one.
-    o = replace(o, volumes=sorted(o.volumes, key=lambda volume: volume.id != memory.created_volume_id))
+    o = replace(o, volumes=sorted(o.volumes, key=lambda volume: volume.id != state.created_volume_id))
     usable = [volume for volume in o.volumes if volume.status not in UNUSABLE_VOLUME]
-    if usable and memory.outcome is None and not o.request.drill:
-        memory = replace(memory, created_volume_id=usable[0].id)
-    memory = track_availability(o, memory)
+    if usable and state.outcome is None and not o.request.drill:
+        state = replace(state, created_volume_id=usable[0].id)
+    state = track_availability(o, state)
     # Track since when an image has been waiting for data that no transfer sends.
     is_waiting = any(image.status in RECEIVING_STATUSES for image in o.images) and isinstance(o.transfer, JobAbsent)
-    return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_waiting))
+    return replace(o, state=intents.track_since(state, intents.BUSY, o.now, holds=is_waiting))
 
 
 def handle_finished(o: RestoreObserved) -> Step | None:
     """Once the outcome is final, return the step that deletes what remains or appears late, or applies `onDelete`."""
-    if not o.memory.is_final:
+    if not o.state.is_final:
         return None
     deletes_volume = _has_restored_volume(o) and o.request.on_delete is OnDelete.DELETE
     step = clean_up_late(o, lambda: _delete_late_resources(o)) or finalizer_step(
@@ -215,15 +215,15 @@ def handle_finished(o: RestoreObserved) -> Step | None:
 
 
 def _has_restored_volume(o: RestoreObserved) -> bool:
-    return required(o.memory.outcome).phase is Phase.COMPLETED and not (o.request.dry_run or o.request.drill)
+    return required(o.state.outcome).phase is Phase.COMPLETED and not (o.request.dry_run or o.request.drill)
 
 
 def _delete_late_resources(o: RestoreObserved) -> Step | None:
     is_left = bool(_restored_volume(o))  # the clean-up has ended, so it has left that volume on purpose
-    may_be_bound = is_left or _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
+    may_be_bound = is_left or _has_restored_volume(o) or o.state.rollback is not None or keeps_volume(o)
     volumes = _duplicate_volumes(o) if may_be_bound else o.volumes
     # If the image of that volume still exists, the volume is its clone, and Glance would refuse forever.
-    images = [each for each in o.images if not (is_left and each.id == o.memory.image_proven)]
+    images = [each for each in o.images if not (is_left and each.id == o.state.image_proven)]
     return delete_volumes(o, volumes) or delete_images(o, [*images, *o.drill_images])
 
 
@@ -235,25 +235,25 @@ def _delete_restored_volume(o: RestoreObserved) -> Step | None:
 
 def _restored_volume(o: RestoreObserved) -> list[VolumeFacts]:
     """Return the restored volume without its copies, to which Cinder's backups and many scripts also give our tag."""
-    return [volume for volume in o.volumes if volume.id == o.memory.created_volume_id]
+    return [volume for volume in o.volumes if volume.id == o.state.created_volume_id]
 
 
 def _duplicate_volumes(o: RestoreObserved) -> list[VolumeFacts]:
     """Return the extra volumes from requests whose response was lost: they are unfinished or have our image's metadata.
     Users' copies can have our tag and that metadata too, so return nothing unless a response was lost."""
-    if not intents.has_lost(o.memory):
+    if not intents.has_lost(o.state):
         return []
-    proven = o.memory.image_proven
+    proven = o.state.image_proven
     return [
         volume
         for volume in o.volumes
-        if volume.id != o.memory.created_volume_id
+        if volume.id != o.state.created_volume_id
         and (volume in unfinished_volumes(o) or (proven and volume.image_metadata.get("image_id") == proven))
     ]
 
 
 def clean_up_after_success(o: RestoreObserved) -> Step | None:
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     if outcome is None or outcome.phase is not Phase.COMPLETED or o.request.drill:
         return None
     image = _delete_image(o)
@@ -274,14 +274,14 @@ def _delete_image(o: RestoreObserved) -> Step | None:
     (docs/adr/0014-images-in-ceph.md). If the VolumeRestore is deleted meanwhile, onDelete Delete deletes the volume
     first. Detach tries once more, and then leaves the image to controllers/runs/left_images.py."""
     step = delete_uploaded_images(o)
-    refusal = o.memory.last_error
+    refusal = o.state.last_error
     if step is None or refusal is None or refusal.reason != IMAGE_IN_USE:
         return step
     if not o.identity.deleting:
         return replace(step, message=refusal.message) if isinstance(step, Wait) else step
     if o.request.on_delete is OnDelete.DELETE and (first := _delete_restored_volume(o)):
         return first
-    if o.memory.failures and _restored_volume(o):
+    if o.state.failures and _restored_volume(o):
         return RemoveFinalizer()  # refused in the last reconciliation; the status still names the image
     return with_refusal_message(o, DeleteImage(existing_images(o.images)[0].id))
 
@@ -290,14 +290,14 @@ def clean_up_everything(o: RestoreObserved) -> Step | None:
     """Return the next clean-up step of a failed or canceled restore, or of any drill. A drill's read-back image goes
     first, as its volume is `uploading` until then. Volumes precede the uploaded image, as they may be its clones. But a
     volume that still copies from the image cannot be deleted until the image's deletion has made it fail."""
-    if o.memory.outcome is None:
+    if o.state.outcome is None:
         return None
     pvc_step = clean_up_rollback(o) or (None if must_leave_volume(o) else clean_up_pvc(o))
     volumes = () if pvc_step or must_leave_volume(o) or keeps_volume(o) else o.volumes
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     image_step = delete_uploaded_images(o)
     if cause := _why_volume_is_kept(o):
-        note = f". Volume {o.memory.created_volume_id} is kept, because {cause}"
+        note = f". Volume {o.state.created_volume_id} is kept, because {cause}"
         if image_step and _has_image_a_clone(o):
             # The wait for the volume's deletion would have no end, and would block the next restore of the PVC.
             image_step = None
@@ -334,7 +334,7 @@ def _why_volume_is_kept(o: RestoreObserved) -> str | None:
 
 
 def _has_image_a_clone(o: RestoreObserved) -> bool:
-    return o.memory.last_error is not None and o.memory.last_error.reason == IMAGE_IN_USE
+    return o.state.last_error is not None and o.state.last_error.reason == IMAGE_IN_USE
 
 
 CREATE_INTENTS = (
@@ -348,9 +348,9 @@ CREATE_INTENTS = (
 
 
 def _unpin(o: RestoreObserved) -> UnpinReader | None:
-    if not intents.may_hold_pin(o.memory):
+    if not intents.may_hold_pin(o.state):
         return None
-    is_given_up = o.memory.outcome is not None and o.memory.outcome.phase is not Phase.COMPLETED
+    is_given_up = o.state.outcome is not None and o.state.outcome.phase is not Phase.COMPLETED
     if o.is_offline and is_given_up:
         return None
     return UnpinReader(is_optional=is_given_up or o.identity.deleting)
@@ -374,7 +374,7 @@ def fail_if_given_away(o: RestoreObserved) -> Step | None:
 
 
 def resolve_selector(o: RestoreObserved) -> Step | None:
-    if o.request.selector is None or o.memory.resolved is not None or o.memory.source is not None:
+    if o.request.selector is None or o.state.resolved is not None or o.state.source is not None:
         return None
     match o.selected:
         case SelectedBackup() as selected:
@@ -387,7 +387,7 @@ def resolve_selector(o: RestoreObserved) -> Step | None:
 
 def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
     """Check the request, and return the step that records the backup, transport, placement and PVC. None once done."""
-    if o.memory.source is not None:
+    if o.state.source is not None:
         return None
     found, request = _require_found_backup(o), o.request
     min_gib = size_gib(found.size_bytes)
@@ -398,7 +398,7 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
             f"remove the field or set it to at least {min_gib}",
             reason="TargetTooSmall",
         )
-    if step := request.claim and check_no_rival(o):
+    if step := request.pvc and check_no_rival(o):
         return step
     if request.mode is not PvcMode.CREATE:
         check_old_volume(o)
@@ -421,17 +421,17 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
         placement = placement_for_pvc(o, placement, pvc)
         placement = replace(placement, warnings=(*placement.warnings, *pvc_warnings(o, pvc), *rollback_warnings(o)))
     return _with_standby_and_plan(
-        o, PinBackup(found=found, choice=choice, placement=placement, claim=pvc, target_gib=pvc_gib), gib
+        o, PinBackup(found=found, choice=choice, placement=placement, pvc=pvc, target_gib=pvc_gib), gib
     )
 
 
 def _larger_size_for_pvc(o: RestoreObserved, gib: int) -> int | None:
     """Return the size that the PVC needs to bind, if that is more than `gib` and the spec names no size."""
-    if o.request.claim is None or o.request.size_gib:
+    if o.request.pvc is None or o.request.size_gib:
         return None
     needed_bytes = request_bytes(recorded_request(o))  # the backup may have been made while an expansion was pending
-    if o.claim is not None and o.request.mode is not PvcMode.CREATE:
-        needed_bytes = max(needed_bytes, o.claim.requested_bytes)
+    if o.pvc is not None and o.request.mode is not PvcMode.CREATE:
+        needed_bytes = max(needed_bytes, o.pvc.requested_bytes)
     return size_gib(needed_bytes) if needed_bytes > gib * GIB else None
 
 
@@ -441,7 +441,7 @@ def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> Pin
     offer, placement = choose_offer(o, step.choice, step.placement)
     step = replace(step, placement=placement)
     if offer is not None:
-        step = replace(step, choice=transport_for(o, offer, step.choice), standby=initial_memory(o, offer))
+        step = replace(step, choice=transport_for(o, offer, step.choice), standby=initial_state(o, offer))
     else:
         step = plan_delta(o, step, gib)
     if survey is None or not o.request.dry_run:
@@ -476,11 +476,11 @@ def _backup_warnings(found: BackupDescription, gib: int) -> Iterator[RunWarning]
 
 
 def choose_next_transport(o: RestoreObserved) -> Step | None:
-    if o.memory.transport or not (o.memory.no_device or o.memory.no_ceph):
+    if o.state.transport or not (o.state.no_device or o.state.no_ceph):
         return None
-    choice = choose_transport(o, _require_found_backup(o), target_gib(o.request, o.memory))
+    choice = choose_transport(o, _require_found_backup(o), target_gib(o.request, o.state))
     # A delayed Ceph job may resume the image that it has begun, so no other transport finishes that volume.
-    had_ceph_job = o.memory.transfer_attempt and not o.memory.no_device
+    had_ceph_job = o.state.transfer_attempt and not o.state.no_device
     return delete_volumes(o, unfinished_volumes(o) if had_ceph_job else ()) or ChooseTransport(choice)
 
 
@@ -495,7 +495,7 @@ def _require_found_backup(o: RestoreObserved) -> BackupDescription:
 
 
 def _format_source(o: RestoreObserved) -> str:
-    site = o.memory.resolved.site if o.memory.resolved else o.request.site
+    site = o.state.resolved.site if o.state.resolved else o.request.site
     text = f" of site {site}" if site else ""
     return f"{text}, volume {o.request.volume_id}" if o.request.volume_id else text
 
@@ -504,8 +504,8 @@ def conclude_dry_run(o: RestoreObserved) -> Step | None:
     """Return the step that completes a dry run, so that it never reaches later rules, whatever its status contains."""
     if not o.request.dry_run:
         return None
-    use = o.memory.standby
-    message = dry_run_summary(required(o.memory.plan)) + (
+    use = o.state.standby
+    message = dry_run_summary(required(o.state.plan)) + (
         f"; it would take the volume of VolumeStandby {use.name}" if use else ""
     )
     return Conclude(RunOutcome(Phase.COMPLETED, "DryRun", message, o.now))
@@ -513,13 +513,13 @@ def conclude_dry_run(o: RestoreObserved) -> Step | None:
 
 def ensure_pinned(o: RestoreObserved) -> Step | None:
     """Return the step that pins the backup, if needed. A restore that requires a standby must work without the bank."""
-    return None if o.request.needs_standby or intents.is_done(o.memory, intents.PIN) else PinReader()
+    return None if o.request.needs_standby or intents.is_done(o.state, intents.PIN) else PinReader()
 
 
 def clean_up_old_transport(o: RestoreObserved) -> Step | None:
     """Delete what an abandoned transport has left. Only a direct transport can use an empty volume."""
     return clean_up_abandoned(TRANSPORTS, o) or (
-        None if o.memory.is_direct else delete_volumes(o, unfinished_volumes(o))
+        None if o.state.is_direct else delete_volumes(o, unfinished_volumes(o))
     )
 
 
@@ -528,7 +528,7 @@ def next_step_for_volume(o: RestoreObserved) -> Step:
     if volume is None and o.request.needs_standby:
         raise ResourceFailed("the volume that was taken from the standby has disappeared", reason="VolumeFailed")
     if volume is None:
-        return chosen_transport(TRANSPORTS, o.memory).prepare(o)
+        return chosen_transport(TRANSPORTS, o.state).prepare(o)
     if volume.status == "deleting":
         seconds = poll_seconds(age_seconds(o, DeleteVolume.intent) or age_seconds(o, intents.VOLUME))
         return Wait(seconds, "CreatingVolume", f"volume {volume.id} is being deleted", lacks_timeout=True)
@@ -551,7 +551,7 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     """Let the transport finish the volume, correct its properties, and bind its PVC. That completes the restore."""
     check_volume_encryption(o, volume)
     wanted = build_volume_request(o, None)
-    if step := chosen_transport(TRANSPORTS, o.memory).open_volume(o, volume, wanted):
+    if step := chosen_transport(TRANSPORTS, o.state).open_volume(o, volume, wanted):
         return step
     pvc_step = next_step_for_pvc if o.request.mode is PvcMode.CREATE else next_step_for_reservation
     if step := next_step_for_properties(o, volume, wanted.metadata) or mark_unwritten(o, volume) or pvc_step(o, volume):

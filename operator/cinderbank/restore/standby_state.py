@@ -41,7 +41,7 @@ class StandbyStage(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class StandbyMemory:
+class StandbyUseState:
     """The restore's side of the lease. `StandbyUseStatus` in api/volume_restore.py describes the fields."""
 
     name: str
@@ -107,7 +107,7 @@ class Standbys(Protocol):
     def offers(self, found: BackupDescription) -> Sequence[StandbyOffer]:
         """The standby volumes for the volume or PVC of this backup."""
 
-    def offer(self, use: StandbyMemory) -> StandbyOffer | None:
+    def offer(self, use: StandbyUseState) -> StandbyOffer | None:
         """Read the chosen standby's offer again. Return None if it no longer has that source."""
 
     def seconds_since_seen(self, expected: str, found: str) -> float:

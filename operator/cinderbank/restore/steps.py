@@ -33,7 +33,7 @@ from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import DryRunPlan, PlacementOptions, PlacementRequest, PreflightFacts, VolumePlacement
 from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, RollbackState, UndoSource
-from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, Standbys, StandbyStage
+from cinderbank.restore.standby_state import StandbyMode, StandbyOffer, Standbys, StandbyStage, StandbyUseState
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import should_give_up
 from cinderbank.runs.image_format import with_choice
@@ -47,7 +47,7 @@ from cinderbank.runs.pvc.interface import (
     VolumeMode,
 )
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
-from cinderbank.runs.state import Memory, Phase, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.state import Phase, Request, RunObserved, RunState, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
 
 
@@ -97,8 +97,8 @@ class RestoreRequest(Request):
     drill: bool = False
     """True for a drill: the new volume is a scratch volume that is compared with the backup and always deleted."""
     salvage: bool = False
-    """True to replace missing data by zeros, listed in `RestoreMemory.lost`."""
-    claim: PvcRequest | None = None
+    """True to replace missing data by zeros, listed in `RestoreState.lost`."""
+    pvc: PvcRequest | None = None
     on_delete: OnDelete = OnDelete.DETACH
     warnings: tuple[RunWarning, ...] = ()
     """The warnings of the plan that chose `backup_id`."""
@@ -119,11 +119,11 @@ class RestoreRequest(Request):
 
     @property
     def mode(self) -> PvcMode:
-        return PvcMode.CREATE if self.claim is None else self.claim.mode
+        return PvcMode.CREATE if self.pvc is None else self.pvc.mode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RestoreMemory(Memory):
+class RestoreState(RunState):
     image_proven: ImageId | None = None
     """The image that a transfer verified to contain the backup's data."""
     created_volume_id: VolumeId | None = None
@@ -138,11 +138,11 @@ class RestoreMemory(Memory):
     """For a drill: the chunks of the scratch volume that differ from the backup."""
     required_encryption: str | None = None
     """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
-    swap: RollbackState | None = None
+    rollback: RollbackState | None = None
     target_gib: int | None = None
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
-    standby: StandbyMemory | None = None
+    standby: StandbyUseState | None = None
     delta_from: VolumeId | None = None
     """The volume that the new one is cloned from. None for a full restore, also after a fallback."""
     delta_uses_snapshot: bool | None = None
@@ -158,9 +158,9 @@ class RestoreMemory(Memory):
         return self.created_volume_id if is_completed else None
 
 
-def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
+def target_gib(request: RestoreRequest, state: RestoreState) -> int:
     """Return the size of the new volume. The backup must have been pinned."""
-    return memory.target_gib or request.size_gib or size_gib(memory.size_bytes or 0)
+    return state.target_gib or request.size_gib or size_gib(state.size_bytes or 0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -201,7 +201,7 @@ class ClusterFacts:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreObserved(RunObserved):
     request: RestoreRequest
-    memory: RestoreMemory
+    state: RestoreState
     selected: Selection | None = None
     """Result of spec.source.bank.selector. Observed only until it is persisted."""
     found: BackupDescription | None = None
@@ -221,7 +221,7 @@ class RestoreObserved(RunObserved):
     encryptions: Mapping[VolumeId, VolumeEncryption | None] = field(default_factory=dict)
     secrets_error: CinderbankError | None = None
     """Why secrets and encryptions could not be read. The clean-up continues without them as far as possible."""
-    claim: PvcFacts | None = None
+    pvc: PvcFacts | None = None
     """The requested PVC. Like the PersistentVolume for it, observed only if a PVC was requested."""
     persistent_volume: PersistentVolumeFacts | None = None
     has_nodes_in_zone: bool = False
@@ -256,30 +256,30 @@ class RestoreObserved(RunObserved):
 
     @property
     def uses_standby(self) -> bool:
-        return self.memory.standby is not None and self.memory.standby.is_active and not self.request.dry_run
+        return self.state.standby is not None and self.state.standby.is_active and not self.request.dry_run
 
     @property
     def new_volume_name(self) -> str:
         """The name of the PersistentVolume that the PVC gets. Empty if an undo has not found it."""
         if self.request.undoes is None:
             return intents.persistent_volume_name(self.identity.uid)
-        planned = self.memory.claim
+        planned = self.state.pvc
         return planned.persistent_volume if planned else self.undone.old_volume if self.undone else ""
 
     @property
     def tag(self) -> tuple[str, str]:
         """The metadata by which the new volume is found."""
-        return lineage.CREATED_EMPTY if self.memory.is_empty else intents.RESTORE_TAG, self.identity.uid
+        return lineage.CREATED_EMPTY if self.state.is_empty else intents.RESTORE_TAG, self.identity.uid
 
     @property
     def backup_id(self) -> BackupId:
         """The ID of the backup to restore. Once it is persisted, it does not change."""
-        return self.memory.backup_id or self.request.backup_id
+        return self.state.backup_id or self.request.backup_id
 
     @property
     def warnings(self) -> tuple[RunWarning, ...]:
         """The warnings about the choice of the backup."""
-        return self.memory.resolved.warnings if self.memory.resolved else self.request.warnings
+        return self.state.resolved.warnings if self.state.resolved else self.request.warnings
 
 
 CREATING_STATUSES = frozenset({"creating", "downloading"})
@@ -299,10 +299,10 @@ def is_metadata_error(error: CinderbankError) -> bool:
 
 def require_backup_content(o: RestoreObserved, ended: TransferSucceeded) -> None:
     """Raise DataCorrupt unless the transfer has moved the content of the pinned backup."""
-    if ended.content_hash != o.memory.content_hash:
+    if ended.content_hash != o.state.content_hash:
         raise DataCorrupt(
             "the data read from the bank does not match the backup's manifest ("
-            f"{ended.content_hash} instead of {o.memory.content_hash}), so no volume is restored. Check the bank",
+            f"{ended.content_hash} instead of {o.state.content_hash}), so no volume is restored. Check the bank",
             reason="ContentHashMismatch",
         )
     if ended.lost is not None and not o.request.salvage:
@@ -313,7 +313,7 @@ def require_backup_content(o: RestoreObserved, ended: TransferSucceeded) -> None
 class Resolve(Step):
     chosen: SelectedBackup
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         chosen, bank_name = self.chosen, o.request.bank_name
         context.records.event(NEWEST_THAT_FITS, chosen.message)
         resolved = ResolvedBackup(
@@ -326,7 +326,7 @@ class Resolve(Step):
             warnings=chosen.warnings,
             history=chosen.history,
         )
-        return replace(memory, backup_id=chosen.backup_id, resolved=resolved)
+        return replace(state, backup_id=chosen.backup_id, resolved=resolved)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -336,18 +336,18 @@ class PinBackup(Step):
     found: BackupDescription
     choice: TransportChoice
     placement: VolumePlacement
-    claim: PvcVolume | None = None
+    pvc: PvcVolume | None = None
     plan: DryRunPlan | None = None
     target_gib: int | None = None
-    standby: StandbyMemory | None = None
+    standby: StandbyUseState | None = None
     delta_from: VolumeId | None = None
     delta_uses_snapshot: bool = False
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         found, bank_name = self.found, o.request.bank_name
         context.records.event(self.choice.reason, self.choice.message)
         message = "spec.source names this backup"
-        resolved = memory.resolved or ResolvedBackup(
+        resolved = state.resolved or ResolvedBackup(
             backup_id=found.backup_id,
             bank_name=bank_name,
             site=found.site,
@@ -359,7 +359,7 @@ class PinBackup(Step):
         for warning in (*resolved.warnings, *self.placement.warnings):
             context.records.event(warning.reason, warning.message, warning=True)
         return replace(
-            with_choice(memory, self.choice),
+            with_choice(state, self.choice),
             backup_id=found.backup_id,
             site=found.site,
             source=source_volume_facts(found),
@@ -370,7 +370,7 @@ class PinBackup(Step):
             started_at=o.now,
             resolved=resolved,
             placement=self.placement,
-            claim=self.claim,
+            pvc=self.pvc,
             plan=self.plan,
             target_gib=self.target_gib,
             standby=self.standby,
@@ -388,9 +388,9 @@ class PinReader(Effect):
     durable = True
     ends_when_gone = True
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        context.bank.pin(required(memory.site), required(memory.backup_id), o.identity.uid)
-        return intents.mark_done(memory, self.intent)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        context.bank.pin(required(state.site), required(state.backup_id), o.identity.uid)
+        return intents.mark_done(state, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -399,13 +399,13 @@ class UnpinReader(Effect):
     is_optional: bool = False
     """True if the pin may be left to garbage collection when the bank keeps failing."""
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
             context.bank.unpin(o.identity.uid)
         except CinderbankError as error:
-            if not (self.is_optional and should_give_up(error, memory)):
+            if not (self.is_optional and should_give_up(error, state)):
                 raise
-        return intents.mark_done(memory, self.intent)
+        return intents.mark_done(state, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -415,7 +415,7 @@ class CreateImage(Effect):
     disk_format: str
     encryption_key_id: str | None = None
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
             image = context.glance.create_image(
                 name=intents.restore_image_name(o.identity.uid),
@@ -423,8 +423,8 @@ class CreateImage(Effect):
                 encryption_key_id=self.encryption_key_id,
             )
         except Unsupported as error:
-            return handle_refused_format(error, o.request.transport, memory.transport).perform(o, context, memory)
-        return intents.record_id(memory, self.intent, image.id)
+            return handle_refused_format(error, o.request.transport, state.transport).perform(o, context, state)
+        return intents.record_id(state, self.intent, image.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -434,20 +434,20 @@ class StartTransfer(Effect):
     target: ImageId | Device | RbdVolume
     salvage: bool
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.record_id(memory, self.intent, target_id(self.target))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        state = intents.record_id(state, self.intent, target_id(self.target))
         context.transfers.start(
             RestoreTransfer(
-                site=required(memory.site),
-                backup_id=required(memory.backup_id),
-                attempt=memory.transfer_attempt,
+                site=required(state.site),
+                backup_id=required(state.backup_id),
+                attempt=state.transfer_attempt,
                 target=self.target,
-                size_bytes=required(memory.size_bytes),
+                size_bytes=required(state.size_bytes),
                 salvage=self.salvage,
                 no_progress_seconds=o.request.timeouts.no_progress.total_seconds(),
             )
         )
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -457,8 +457,8 @@ class ProveImage(Step):
     image_id: ImageId
     lost: LostRanges | None = None
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        return replace(memory, image_proven=self.image_id, lost=self.lost)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        return replace(state, image_proven=self.image_id, lost=self.lost)
 
 
 @dataclass(frozen=True, slots=True)
@@ -474,8 +474,8 @@ class CreateVolume(Effect):
     availability_zone: str | None
     metadata: Mapping[str, str] = field(hash=False)
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.record_id(memory, self.intent, self.send(context.cinder).id)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        return intents.record_id(state, self.intent, self.send(context.cinder).id)
 
     def send(self, cinder: Cinder) -> VolumeFacts:
         create = partial(

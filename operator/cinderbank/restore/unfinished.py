@@ -28,8 +28,8 @@ def unfinished_volumes(o: RestoreObserved) -> list[VolumeFacts]:
 def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
     """Exclude finished volumes that this run has not written: a copy, or the result from before its status was emptied.
     They may be in use, so they must be neither overwritten nor deleted."""
-    if not o.memory.is_direct or o.request.drill:
+    if not o.state.is_direct or o.request.drill:
         return o
-    written = intents.find(o.memory, intents.WRITTEN)
+    written = intents.find(o.state, intents.WRITTEN)
     own = {*(each.id for each in unfinished_volumes(o)), None if written is None else written.resource_id}
     return replace(o, volumes=[each for each in o.volumes if each.id in own])

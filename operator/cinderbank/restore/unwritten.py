@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.lineage import RESTORED_BACKUP_ID, UNWRITTEN_AT
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreObserved, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.rules import age_seconds
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait
@@ -27,29 +27,29 @@ class MarkUnwritten(Effect):
     volume_id: VolumeId
     updated_at: str
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         with suppress(CinderbankError):
             context.cinder.add_metadata(self.volume_id, {UNWRITTEN_AT: self.updated_at})
-        return intents.mark_done(memory, self.intent)
+        return intents.mark_done(state, self.intent)
 
 
-def track_availability(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
-    is_pending = memory.outcome is None and any(_needs_proof(memory, each) for each in o.volumes)
-    return intents.track_since(memory, intents.AVAILABLE, o.now, holds=is_pending)
+def track_availability(o: RestoreObserved, state: RestoreState) -> RestoreState:
+    is_pending = state.outcome is None and any(_needs_proof(state, each) for each in o.volumes)
+    return intents.track_since(state, intents.AVAILABLE, o.now, holds=is_pending)
 
 
 def mark_unwritten(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the step that records the proof. A volume that somebody has attached already gets none."""
-    if not _needs_proof(o.memory, volume):
+    if not _needs_proof(o.state, volume):
         return None
     if age_seconds(o, intents.AVAILABLE) < SECOND_SAVE_SECONDS:
         return Wait(SECOND_SAVE_SECONDS, "CreatingVolume", f"volume {volume.id} has just become available")
     return MarkUnwritten(volume.id, volume.updated_at)
 
 
-def _needs_proof(memory: RestoreMemory, volume: VolumeFacts) -> bool:
+def _needs_proof(state: RestoreState, volume: VolumeFacts) -> bool:
     is_unmarked = RESTORED_BACKUP_ID in volume.metadata and UNWRITTEN_AT not in volume.metadata
-    return is_unmarked and _is_idle(volume) and not intents.is_done(memory, MarkUnwritten.intent)
+    return is_unmarked and _is_idle(volume) and not intents.is_done(state, MarkUnwritten.intent)
 
 
 def is_unwritten(volume: VolumeFacts) -> bool:

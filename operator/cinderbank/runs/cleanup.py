@@ -6,7 +6,7 @@ from dataclasses import replace
 from cinderbank.errors import CinderbankError, Permanent
 from cinderbank.runs import intents
 from cinderbank.runs.rules import FAILING_CLEANUP_TRIES
-from cinderbank.runs.state import Memory, RunObserved
+from cinderbank.runs.state import RunObserved, RunState
 from cinderbank.runs.steps import BackOff, Effect, Step
 
 ORDERED_CLEANUP_SECONDS = 600.0
@@ -16,20 +16,20 @@ SNAPSHOT_LAST_SECONDS = 3600.0
 
 
 def cleaning_seconds(o: RunObserved) -> float:
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     return 0.0 if outcome is None else (o.now - outcome.at).total_seconds()
 
 
 def is_canceled_early(o: RunObserved) -> bool:
     """Return True for a canceled or deleted run that has created nothing. No failing service may delay its end."""
-    return o.is_canceled and intents.has_nothing_in_cloud(o.memory)
+    return o.is_canceled and intents.has_nothing_in_cloud(o.state)
 
 
-def should_give_up(error: CinderbankError, memory: Memory) -> bool:
+def should_give_up(error: CinderbankError, state: RunState) -> bool:
     """Return True if an optional clean-up step should not be retried after this error. During an outage, only a run
     that has created nothing gives up."""
-    is_lasting = memory.failures + 1 >= FAILING_CLEANUP_TRIES
-    return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(memory))
+    is_lasting = state.failures + 1 >= FAILING_CLEANUP_TRIES
+    return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(state))
 
 
 def try_observe[L: RunObserved](seen: L, read: Callable[[L], L], kind: str = "") -> L:
@@ -51,5 +51,5 @@ def pick_cleanup_step(o: RunObserved, *steps: Step | None) -> Step | None:
     pending = [step for step in steps if step is not None]
     effects = [step for step in pending if isinstance(step, Effect)]
     if effects and cleaning_seconds(o) >= ORDERED_CLEANUP_SECONDS:
-        return effects[o.memory.failures % len(effects)]
+        return effects[o.state.failures % len(effects)]
     return BackOff(o.unread) if o.unread else next(iter(pending), None)

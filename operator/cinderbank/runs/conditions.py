@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from cinderbank.errors import CinderbankError, Retryable, needs_human
+from cinderbank.errors import CinderbankError, Retryable, requires_user
 from cinderbank.facts import Condition
 from cinderbank.lineage import is_root_disk_id
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import HELD, is_cleanup_failing
-from cinderbank.runs.state import Memory, Phase, RunOutcome, TempResource
+from cinderbank.runs.state import Phase, RunOutcome, RunState, TempResource
 from cinderbank.runs.wait_limits import current_delay, is_long_delayed
 
 PHASE_MESSAGES = {
@@ -42,7 +42,7 @@ _ROOT_DISK_MESSAGES = PHASE_MESSAGES | {
 
 @dataclass(frozen=True, slots=True)
 class ConditionInputs:
-    memory: Any
+    state: Any
     deleting: bool
     working_reason: str
     """What the operator waits for, or the phase. CamelCase."""
@@ -52,42 +52,42 @@ class ConditionInputs:
     """False if the cloud could not be read. `temporaries` then come from the persisted state, and may be deleted."""
 
 
-def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]) -> Phase:
+def phase_of(state: RunState, deleting: bool, phases: Sequence[tuple[str, Phase]]) -> Phase:
     """Return the phase of the furthest step that has begun. `phases` lists the steps in reverse order. Repeating a step
     does not move the phase back, but Queued is shown whenever the run waits in the queue or for a job slot."""
     if deleting:
         return Phase.DELETING
-    if memory.outcome is not None:
-        return memory.outcome.phase if memory.outcome.final else Phase.CLEANING_UP
-    error = memory.current_error
+    if state.outcome is not None:
+        return state.outcome.phase if state.outcome.final else Phase.CLEANING_UP
+    error = state.current_error
     if error is not None and error.reason == NO_TRANSFER_SLOT:
         return Phase.QUEUED
-    phase = next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
+    phase = next((phase for step, phase in phases if intents.find(state, step)), Phase.PENDING)
     # With a direct transport, the new volume of a restore comes before the transfer.
-    has_volume = memory.has_standby_volume or (memory.is_direct and intents.find(memory, intents.TRANSFER))
+    has_volume = state.has_standby_volume or (state.is_direct and intents.find(state, intents.TRANSFER))
     return Phase.TRANSFERRING if phase is Phase.CREATING_VOLUME and has_volume else phase
 
 
-def phase_message(memory: Memory, phase: Phase) -> str:
-    if phase is Phase.TRANSFERRING and memory.has_standby_volume:
+def phase_message(state: RunState, phase: Phase) -> str:
+    if phase is Phase.TRANSFERRING and state.has_standby_volume:
         return "using the standby volume, and transferring only what it lacks"
-    is_root_disk = memory.source is not None and is_root_disk_id(memory.source.id)
+    is_root_disk = state.source is not None and is_root_disk_id(state.source.id)
     return (_ROOT_DISK_MESSAGES if is_root_disk else PHASE_MESSAGES).get(phase, "")
 
 
 def kstatus_conditions(s: ConditionInputs) -> tuple[Condition, ...]:
-    outcome, error = s.memory.outcome, s.memory.current_error
+    outcome, error = s.state.outcome, s.state.current_error
     if s.working_reason == HELD:
         return stalled_conditions(HELD, s.working_message)
     if s.deleting and error is not None:
         return stalled_conditions(error.reason, error.message)
-    cause = current_delay(s.memory)
-    if s.deleting and cause is not None and is_long_delayed(s.memory):
+    cause = current_delay(s.state)
+    if s.deleting and cause is not None and is_long_delayed(s.state):
         return stalled_conditions(cause.reason, cause.message)
     if outcome is not None:
         return _outcome_conditions(s, outcome)
-    needs_person = error is not None and needs_human(error.reason, retryable=error.retryable)
-    is_stalled = needs_person or (cause is not None and (cause.needs_person or is_long_delayed(s.memory)))
+    needs_person = error is not None and requires_user(error.reason, retryable=error.retryable)
+    is_stalled = needs_person or (cause is not None and (cause.needs_person or is_long_delayed(s.state)))
     return (stalled_conditions if is_stalled else reconciling_conditions)(*_current_activity(s))
 
 
@@ -95,19 +95,19 @@ def _outcome_conditions(s: ConditionInputs, outcome: RunOutcome) -> tuple[Condit
     is_completed, (_, activity) = outcome.phase is Phase.COMPLETED, _current_activity(s)
     if outcome.final:
         return (ready_conditions if is_completed else stalled_conditions)(outcome.reason, outcome.message)
-    if is_completed and (is_cleanup_failing(s.memory) or is_long_delayed(s.memory)):
+    if is_completed and (is_cleanup_failing(s.state) or is_long_delayed(s.state)):
         return ready_conditions(outcome.reason, f"{outcome.message}; the clean-up still fails")
     message = outcome.message if activity in outcome.message else f"{outcome.message}; {activity}"
     return (
         stalled_conditions(outcome.reason, message)
-        if is_long_delayed(s.memory)
+        if is_long_delayed(s.state)
         else reconciling_conditions("CleaningUp", message)
     )
 
 
 def _current_activity(s: ConditionInputs) -> tuple[str, str]:
     """Return the reason and message of whatever delays the run, or else of its current work."""
-    found = s.memory.current_error or current_delay(s.memory)
+    found = s.state.current_error or current_delay(s.state)
     return (s.working_reason, s.working_message) if found is None else (found.reason, found.message)
 
 
@@ -141,15 +141,15 @@ def retrying_conditions(error: CinderbankError) -> tuple[Condition, ...]:
 
 
 def error_conditions(error: CinderbankError) -> tuple[Condition, ...]:
-    if needs_human(error.reason, retryable=isinstance(error, Retryable)):
+    if requires_user(error.reason, retryable=isinstance(error, Retryable)):
         return stalled_conditions(error.reason, error.message)
     return retrying_conditions(error)
 
 
 def accepted_condition(s: ConditionInputs) -> Condition:
-    if s.memory.source is not None or s.memory.claim is not None:
+    if s.state.source is not None or s.state.pvc is not None:
         return Condition("Accepted", "True", "Accepted", "everything that the spec refers to was found")
-    outcome, error = s.memory.outcome, s.memory.current_error
+    outcome, error = s.state.outcome, s.state.current_error
     if outcome is not None:
         return Condition("Accepted", "False", outcome.reason, outcome.message)
     if error is not None:
@@ -158,26 +158,26 @@ def accepted_condition(s: ConditionInputs) -> Condition:
 
 
 def cleaned_up_condition(s: ConditionInputs) -> Condition:
-    outcome, leftover = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
-    if intents.has_cleaned_up(s.memory) and intents.has_lost(s.memory):
+    outcome, leftover = s.state.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
+    if intents.has_cleaned_up(s.state) and intents.has_lost(s.state):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
         return Condition("CleanedUp", "False", "Settling", f"{message}. Remaining: {leftover}" if leftover else message)
-    if intents.has_cleaned_up(s.memory):
+    if intents.has_cleaned_up(s.state):
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
-        if not leftover and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
+        if not leftover and not s.is_observed and any(intents.find(s.state, step) for step in intents.MADE_IN_CLOUD):
             return Condition(
                 "CleanedUp", "Unknown", "NotObserved", "the cloud cannot be read, and a resource may have been created"
             )
         if not leftover:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
         return Condition("CleanedUp", "False", "InUse", f"in use: {leftover}")
-    delay = s.memory.delay  # if the run timed out, its delay predates the clean-up
+    delay = s.state.delay  # if the run timed out, its delay predates the clean-up
     is_late = (
         delay is not None
         and (delay.at - outcome.at).total_seconds() >= ORDERED_CLEANUP_SECONDS
-        and is_long_delayed(s.memory)
+        and is_long_delayed(s.state)
     )
-    reason = "CleanUpFailing" if is_cleanup_failing(s.memory) or is_late else "CleaningUp"
+    reason = "CleanUpFailing" if is_cleanup_failing(s.state) or is_late else "CleaningUp"
     parts = (f"remaining: {leftover}" if leftover else "", _current_activity(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

@@ -12,7 +12,7 @@ from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES, max_qcow2_length_bytes
-from cinderbank.runs.state import Memory, Transport, TransportChoice
+from cinderbank.runs.state import RunState, Transport, TransportChoice
 
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
@@ -99,13 +99,13 @@ def raw_fallback(asked: Transport, chosen: Transport | None, reason: str, what: 
     return TransportChoice(Transport.RAW, reason, what + RAW_FALLBACK_SUFFIX)
 
 
-def may_change_to_vdi(memory: Memory) -> bool:
+def may_change_to_vdi(state: RunState) -> bool:
     """Return True if a backup uses Raw only for speed or after a failed conversion, and has not left it before.
 
     Every other reason rules VDI out: the user has asked for Raw, the cloud takes no VDI, or the volume is encrypted or
     may contain a disk image."""
-    is_free_choice = memory.transport is Transport.RAW and memory.transport_reason in (_MOSTLY_USED, CONVERSION_FAILED)
-    return is_free_choice and intents.find(memory, intents.RAW_REFUSED) is None
+    is_free_choice = state.transport is Transport.RAW and state.transport_reason in (_MOSTLY_USED, CONVERSION_FAILED)
+    return is_free_choice and intents.find(state, intents.RAW_REFUSED) is None
 
 
 def vdi_fallback(what: str) -> TransportChoice:
@@ -120,15 +120,15 @@ def restore_image_bytes(transport: Transport, *, size_bytes: int, data_bytes: in
     return size_bytes if transport is Transport.RAW else 0
 
 
-def with_fallback[M: Memory](memory: M, choice: TransportChoice) -> M:
+def with_fallback[M: RunState](state: M, choice: TransportChoice) -> M:
     """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
-        memory = intents.reset_tries(memory, step)
-    return with_choice(memory, choice)
+        state = intents.reset_tries(state, step)
+    return with_choice(state, choice)
 
 
-def with_choice[M: Memory](memory: M, choice: TransportChoice) -> M:
-    return replace(memory, transport=choice.transport, transport_reason=choice.reason)
+def with_choice[M: RunState](state: M, choice: TransportChoice) -> M:
+    return replace(state, transport=choice.transport, transport_reason=choice.reason)
 
 
 def with_transport_advice(message: str, asked: Transport) -> str:

@@ -17,7 +17,7 @@ from typing import Any
 from cinderbank.facts import BackupId, VolumeFacts
 from cinderbank.lineage import CSI_PVC_NAME
 from cinderbank.runs.pvc.temporary import is_files_pvc_name
-from cinderbank.runs.state import Memory, StepIntent
+from cinderbank.runs.state import RunState, StepIntent
 
 SETTLE_SECONDS = 30.0
 """Longer than the lag of a read replica, counted from the moment when a request was given up."""
@@ -80,83 +80,83 @@ RAW_REFUSED = "raw-refused"
 _OUTSIDE_CLOUD = (BUSY, MEMBER_BACK_OFF, SESSION, DISCARD, PIN, UNPIN, SHORT_PROOF)
 
 
-def find(memory: Memory, step: str) -> StepIntent | None:
-    return next((intent for intent in memory.intents if intent.step == step), None)
+def find(state: RunState, step: str) -> StepIntent | None:
+    return next((intent for intent in state.intents if intent.step == step), None)
 
 
-def may_hold_pin(memory: Memory) -> bool:
+def may_hold_pin(state: RunState) -> bool:
     """Return True if a restore has begun to pin its backup, and has not unpinned it. One from a standby never pins."""
-    return find(memory, PIN) is not None and not is_done(memory, UNPIN)
+    return find(state, PIN) is not None and not is_done(state, UNPIN)
 
 
-def put[M: Memory](memory: M, intent: StepIntent) -> M:
+def put[M: RunState](state: M, intent: StepIntent) -> M:
     """Return the state with `intent` added or replaced. Keep the order, so that an unchanged status stays equal."""
-    old = find(memory, intent.step)
+    old = find(state, intent.step)
     if old is None:
-        return replace(memory, intents=(*memory.intents, intent))
+        return replace(state, intents=(*state.intents, intent))
     if intent == old:
-        return memory  # most reconciliations change no intent, and a copy of the state is slow
-    return replace(memory, intents=tuple(intent if i is old else i for i in memory.intents))
+        return state  # most reconciliations change no intent, and a copy of the state is slow
+    return replace(state, intents=tuple(intent if i is old else i for i in state.intents))
 
 
-def drop[M: Memory](memory: M, step: str) -> M:
-    if find(memory, step) is None:
-        return memory
-    return replace(memory, intents=tuple(i for i in memory.intents if i.step != step))
+def drop[M: RunState](state: M, step: str) -> M:
+    if find(state, step) is None:
+        return state
+    return replace(state, intents=tuple(i for i in state.intents if i.step != step))
 
 
-def mark_begun[M: Memory](memory: M, step: str, now: datetime, *, creates: bool) -> M:
+def mark_begun[M: RunState](state: M, step: str, now: datetime, *, creates: bool) -> M:
     """Return the state with a new intent for `step`. A repeated create counts as another try only if the previous one
     is known to have created something: a request that never arrived cost nothing and proves nothing about the cloud."""
-    old = find(memory, step)
+    old = find(state, step)
     tries = 1
     if old is not None:
         made_something = old.seen or bool(old.resource_id) or not creates
         tries = old.tries + (1 if made_something else 0)
     if creates and step in MADE_IN_CLOUD:
-        memory = _count_lost(memory, step, 1, now)
-    return put(memory, StepIntent(step=step, at=now, tries=tries))
+        state = _count_lost(state, step, 1, now)
+    return put(state, StepIntent(step=step, at=now, tries=tries))
 
 
-def track_since[M: Memory](memory: M, step: str, now: datetime, *, holds: bool) -> M:
+def track_since[M: RunState](state: M, step: str, now: datetime, *, holds: bool) -> M:
     """Return the state in which the intent `step` records since when a condition `holds`. Drop it when that ends."""
     if not holds:
-        return drop(memory, step)
-    return memory if find(memory, step) else mark_begun(memory, step, now, creates=False)
+        return drop(state, step)
+    return state if find(state, step) else mark_begun(state, step, now, creates=False)
 
 
-def mark_ended[M: Memory](memory: M, step: str, now: datetime, *, is_known: bool) -> M:
+def mark_ended[M: RunState](state: M, step: str, now: datetime, *, is_known: bool) -> M:
     """Record the end of the request of `step`. Unless its result `is_known`, it stays lost, and settles from `now`."""
-    return _count_lost(memory, step, -1) if is_known else _update(memory, step, at=now)
+    return _count_lost(state, step, -1) if is_known else _update(state, step, at=now)
 
 
-def _count_lost[M: Memory](memory: M, step: str, delta: int, now: datetime | None = None) -> M:
+def _count_lost[M: RunState](state: M, step: str, delta: int, now: datetime | None = None) -> M:
     """Return the state with `delta` added to the number of unanswered create requests of `step`."""
-    old = find(memory, LOST + step)
+    old = find(state, LOST + step)
     count = delta if old is None else old.tries + delta
     if count <= 0:
-        return drop(memory, LOST + step)
+        return drop(state, LOST + step)
     at = now or (None if old is None else old.at)
-    return memory if at is None else put(memory, StepIntent(LOST + step, at, count))
+    return state if at is None else put(state, StepIntent(LOST + step, at, count))
 
 
-def has_lost(memory: Memory) -> bool:
+def has_lost(state: RunState) -> bool:
     """Return True if a create request got no response, however long ago."""
-    return any(each.step.startswith(LOST) for each in memory.intents)
+    return any(each.step.startswith(LOST) for each in state.intents)
 
 
-def lost_requests(memory: Memory, now: datetime) -> tuple[StepIntent, ...]:
+def lost_requests(state: RunState, now: datetime) -> tuple[StepIntent, ...]:
     """Return the intents of unanswered requests that may still take effect."""
-    return tuple(it for it in memory.intents if it.step.startswith(LOST) and age_seconds(it, now) < LATE_SECONDS)
+    return tuple(it for it in state.intents if it.step.startswith(LOST) and age_seconds(it, now) < LATE_SECONDS)
 
 
-def has_delta_snapshot(memory: Memory) -> bool:
-    return find(memory, DELTA_SNAPSHOT) is not None
+def has_delta_snapshot(state: RunState) -> bool:
+    return find(state, DELTA_SNAPSHOT) is not None
 
 
-def has_cleaned_up(memory: Memory) -> bool:
+def has_cleaned_up(state: RunState) -> bool:
     """Return True if the run has ended, and no temporary resource is known to remain."""
-    return memory.is_final and not has_delta_snapshot(memory)
+    return state.is_final and not has_delta_snapshot(state)
 
 
 def outlives_run(step: str) -> bool:
@@ -164,46 +164,46 @@ def outlives_run(step: str) -> bool:
     return step.startswith(LOST) or step == DELTA_SNAPSHOT
 
 
-def _update[M: Memory](memory: M, step: str, **changes: Any) -> M:
-    intent = find(memory, step)
-    return memory if intent is None else put(memory, replace(intent, **changes))
+def _update[M: RunState](state: M, step: str, **changes: Any) -> M:
+    intent = find(state, step)
+    return state if intent is None else put(state, replace(intent, **changes))
 
 
-def record_id[M: Memory](memory: M, step: str, resource_id: str) -> M:
+def record_id[M: RunState](state: M, step: str, resource_id: str) -> M:
     """Return the state with the ID that the cloud returned. It is saved before anything waits for the resource."""
-    return _update(memory, step, resource_id=resource_id)
+    return _update(state, step, resource_id=resource_id)
 
 
-def mark_done[M: Memory](memory: M, step: str) -> M:
-    return _update(memory, step, seen=True)
+def mark_done[M: RunState](state: M, step: str) -> M:
+    return _update(state, step, seen=True)
 
 
-def is_for(memory: Memory, step: str, resource_id: str | None) -> bool:
-    intent = find(memory, step)
+def is_for(state: RunState, step: str, resource_id: str | None) -> bool:
+    intent = find(state, step)
     return intent is not None and intent.resource_id == resource_id
 
 
-def is_done(memory: Memory, step: str) -> bool:
-    intent = find(memory, step)
+def is_done(state: RunState, step: str) -> bool:
+    intent = find(state, step)
     return intent is not None and intent.seen
 
 
-def record_listing[M: Memory](memory: M, step: str, ids: Iterable[str]) -> M:
+def record_listing[M: RunState](state: M, step: str, ids: Iterable[str]) -> M:
     """Confirm the intent of `step` if a listing shows its resource. `ids` are the listed resources, oldest first."""
     found = list(ids)
-    intent = find(memory, step)
+    intent = find(state, step)
     if intent is None or not found:
-        return memory
+        return state
     if intent.resource_id and intent.resource_id not in found:
-        return memory  # these are from earlier tries; the latest resource has not appeared yet
+        return state  # these are from earlier tries; the latest resource has not appeared yet
     if not intent.resource_id:
-        memory = _count_lost(memory, step, -1)
-    return put(memory, replace(intent, resource_id=intent.resource_id or found[-1], seen=True))
+        state = _count_lost(state, step, -1)
+    return put(state, replace(intent, resource_id=intent.resource_id or found[-1], seen=True))
 
 
-def unsettled_seconds(memory: Memory, step: str, now: datetime) -> float:
+def unsettled_seconds(state: RunState, step: str, now: datetime) -> float:
     """Return how much longer the effect of `step` may take to appear, or 0 if it is confirmed or never began."""
-    intent = find(memory, step)
+    intent = find(state, step)
     if intent is None or intent.seen:
         return 0.0
     return max(0.0, SETTLE_SECONDS - age_seconds(intent, now))
@@ -214,53 +214,53 @@ def age_seconds(intent: StepIntent, now: datetime) -> float:
     return max(0.0, (now - intent.at).total_seconds())
 
 
-def clamp_future_times[M: Memory](memory: M, now: datetime) -> M:
+def clamp_future_times[M: RunState](state: M, now: datetime) -> M:
     """Return the state with future times, which a wrong clock wrote, set to `now`. A back-off from then is ended."""
-    error, begun_at = memory.last_error, memory.started_at
+    error, begun_at = state.last_error, state.started_at
     if error is not None and error.at > now:
-        memory = replace(memory, next_try_at=None)
+        state = replace(state, next_try_at=None)
     if begun_at is not None and begun_at > now:
-        memory = replace(memory, started_at=now)
-    if all(intent.at <= now for intent in memory.intents):
-        return memory
-    return replace(memory, intents=tuple(replace(each, at=min(each.at, now)) for each in memory.intents))
+        state = replace(state, started_at=now)
+    if all(intent.at <= now for intent in state.intents):
+        return state
+    return replace(state, intents=tuple(replace(each, at=min(each.at, now)) for each in state.intents))
 
 
-def count_tries(memory: Memory, step: str) -> int:
-    intent = find(memory, step)
+def count_tries(state: RunState, step: str) -> int:
+    intent = find(state, step)
     return 0 if intent is None else intent.tries
 
 
-def made_something(memory: Memory, step: str) -> bool:
+def made_something(state: RunState, step: str) -> bool:
     """Return True if the latest try of `step` is known to have created a resource, even if that is gone now."""
-    intent = find(memory, step)
+    intent = find(state, step)
     return intent is not None and (intent.seen or bool(intent.resource_id))
 
 
-def has_created(memory: Memory) -> bool:
+def has_created(state: RunState) -> bool:
     """Return True if the run has, or may have, created something in the cloud."""
-    return has_lost(memory) or any(made_something(memory, step) for step in MADE_IN_CLOUD)
+    return has_lost(state) or any(made_something(state, step) for step in MADE_IN_CLOUD)
 
 
-def has_nothing_in_cloud(memory: Memory) -> bool:
+def has_nothing_in_cloud(state: RunState) -> bool:
     """Return True if the state proves that the run has created nothing in the cloud or the cluster: it has only waited,
     written a session or pin to the bank, or had its first create refused."""
-    return not has_created(memory) and all(
+    return not has_created(state) and all(
         each.step in _OUTSIDE_CLOUD
         or each.step.startswith("quota-")
         or (each.step in MADE_IN_CLOUD and each.tries == 1)
-        for each in memory.intents
+        for each in state.intents
     )
 
 
-def reset_tries[M: Memory](memory: M, step: str) -> M:
-    return _update(memory, step, tries=0)
+def reset_tries[M: RunState](state: M, step: str) -> M:
+    return _update(state, step, tries=0)
 
 
-def mark_delete_begun[M: Memory](memory: M, step: str, resource_id: str, now: datetime) -> M:
+def mark_delete_begun[M: RunState](state: M, step: str, resource_id: str, now: datetime) -> M:
     """Return the state with an intent to delete this resource. Repeated deletes of the same resource are counted."""
-    repeats = count_tries(memory, step) if is_for(memory, step, resource_id) else 0
-    return put(memory, StepIntent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
+    repeats = count_tries(state, step) if is_for(state, step, resource_id) else 0
+    return put(state, StepIntent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
 
 
 # The names and tags of cloud resources depend only on the backup's ID or the restore's UID. They identify a resource

@@ -98,7 +98,7 @@ class QuotaState:
 @dataclass(frozen=True, slots=True)
 class QuotaRequest:
     project: str
-    standing: QuotaState
+    quota_state: QuotaState
     now: datetime
     read: Callable[[], FreeQuota | None]
     members: Sequence[QuotaNeed] = ()
@@ -111,8 +111,8 @@ class QuotaRequest:
     @property
     def asked(self) -> Sequence[QuotaNeed]:
         if self.is_optional:
-            return [self.standing.need]
-        return self.members or [self.standing.need.with_volume(Allocation.WANTED)]
+            return [self.quota_state.need]
+        return self.members or [self.quota_state.need.with_volume(Allocation.WANTED)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,9 @@ class QueuedShortage(Shortage):
 
 def check_quota_alone(question: QuotaRequest) -> Shortage | None:
     """Return the shortage for a quota request, or None, without regard to other runs."""
-    return find_shortage(question.read(), question.asked, may_try=question.may_try and not question.standing.has_begun)
+    return find_shortage(
+        question.read(), question.asked, may_try=question.may_try and not question.quota_state.has_begun
+    )
 
 
 def free_amounts(quota: FreeQuota) -> dict[str, int]:

@@ -182,7 +182,7 @@ class Reservations[K: Hashable]:
         """Reserve the requested quota for the run and return None, or return the shortage that prevents it."""
         if question.is_optional:
             return self._ask_optional(key, question)
-        state, now, needs = question.standing, question.now, question.asked
+        state, now, needs = question.quota_state, question.now, question.asked
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
             project = self._store(key, _project_key(question.project), replace(state, leads=()))
@@ -218,7 +218,7 @@ class Reservations[K: Hashable]:
         """Grant what the other runs have not reserved, without a place in the queue."""
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
-            others = self._store(key, _project_key(question.project), question.standing).active_needs(key)
+            others = self._store(key, _project_key(question.project), question.quota_state).active_needs(key)
         # A volume that is not granted yet waits for the quota that this run gives back.
         reserved = [
             each.with_volume(Allocation.NONE) if each.volume is Allocation.LATER else each for each in others.values()
@@ -232,7 +232,7 @@ class Reservations[K: Hashable]:
         if project.entries[key].is_granted:
             return None
         for other, waiter in [*project.waiters.items()]:
-            was_leader = project.entries[other].state.backup_id in request.standing.leads
+            was_leader = project.entries[other].state.backup_id in request.quota_state.leads
             if other != key and (was_leader or waiter.is_stale(request.now)):
                 del project.waiters[other]
         queue = project.in_order({*project.waiters, key})
@@ -244,7 +244,7 @@ class Reservations[K: Hashable]:
             return None
         project.waiters[key] = _QuotaWaiter(wants, frozenset(lacks), request.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
-        if request.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
+        if request.quota_state.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
             message += f" ({len(ahead)} ahead)"
         return QueuedShortage(frozenset(lacks), message, passes=True)
 
@@ -296,7 +296,7 @@ def _shortage_for[K: Hashable](
     running: Mapping[K, QuotaNeed],
 ) -> Shortage | None:
     others = [*running.values(), *(need for at, need in project.ended if abs(request.now - at) < RELEASE_LAG)]
-    if not request.standing.has_begun:
+    if not request.quota_state.has_begun:
         return find_shortage(quota, needs, others, may_try=request.may_try, was_too_small=request.was_too_small)
     if entry.is_granted and find_shortage(quota, needs) is None:
         return None

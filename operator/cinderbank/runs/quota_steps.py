@@ -9,14 +9,14 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
-from cinderbank.errors import CinderbankError, OverQuota, Retryable, needs_human
+from cinderbank.errors import CinderbankError, OverQuota, Retryable, requires_user
 from cinderbank.facts import FreeQuota
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Allocation, QueuedShortage, QuotaNeed, QuotaRequest, QuotaState, Shortage
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import age_seconds
-from cinderbank.runs.state import Memory, RunObserved
+from cinderbank.runs.state import RunObserved, RunState
 from cinderbank.runs.steps import BackOff, ReconcileContext, Step, Wait
 from cinderbank.runs.transport.device import MoveVolume
 from cinderbank.runs.transport.traits import traits_of
@@ -37,40 +37,40 @@ CLEANUP_STUCK_AFTER = timedelta(hours=6)
 """Some back ends overwrite a volume when they delete it. Any other delay of a run is limited by runs/wait_limits.py."""
 
 
-def allocation_of(memory: Memory, step: str, missing: Allocation) -> Allocation:
+def allocation_of(state: RunState, step: str, missing: Allocation) -> Allocation:
     """Return the state of the snapshot or volume that `step` creates, or `missing` if it has yet to be created."""
-    intent = intents.find(memory, step)
-    if memory.outcome is not None:
+    intent = intents.find(state, step)
+    if state.outcome is not None:
         return Allocation.NONE if intent is None else Allocation.LEAVING
-    if intent is not None and not intent.resource_id and intents.find(memory, intents.LOST + step):
+    if intent is not None and not intent.resource_id and intents.find(state, intents.LOST + step):
         return Allocation.WANTED  # requested, without a response
-    if intent is None or not intent.resource_id or intents.is_for(memory, f"delete-{step}", intent.resource_id):
+    if intent is None or not intent.resource_id or intents.is_for(state, f"delete-{step}", intent.resource_id):
         return missing
     return Allocation.HELD
 
 
-def quota_state_of(need: QuotaNeed, memory: Memory, now: datetime) -> QuotaState:
-    error = memory.current_error
+def quota_state_of(need: QuotaNeed, state: RunState, now: datetime) -> QuotaState:
+    error = state.current_error
     is_queued = error is not None and error.reason == NO_TRANSFER_SLOT
-    has_error = memory.outcome is not None or (error is not None and not is_queued)
-    is_stuck = (error is not None and needs_human(error.reason, retryable=error.retryable)) or (
-        memory.outcome is not None and now - memory.outcome.at > CLEANUP_STUCK_AFTER
+    has_error = state.outcome is not None or (error is not None and not is_queued)
+    is_stuck = (error is not None and requires_user(error.reason, retryable=error.retryable)) or (
+        state.outcome is not None and now - state.outcome.at > CLEANUP_STUCK_AFTER
     )
-    return QuotaState(need, intents.has_created(memory), has_error, is_stuck, is_queued)
+    return QuotaState(need, intents.has_created(state), has_error, is_stuck, is_queued)
 
 
-def states_by_project(standing: QuotaState, memory: Memory, project: str) -> dict[str, QuotaState]:
+def states_by_project(quota_state: QuotaState, state: RunState, project: str) -> dict[str, QuotaState]:
     """Return the quota state for the run's own project, and for the nodes' project if its volume moves there."""
-    if memory.nodes_project is None or not traits_of(memory.transport).attaches_volume:
-        return {project: standing}
-    need, is_moved = standing.need, intents.is_done(memory, intents.MOVE)
-    at_nodes = _nodes_project_state(standing)
+    if state.nodes_project is None or not traits_of(state.transport).attaches_volume:
+        return {project: quota_state}
+    need, is_moved = quota_state.need, intents.is_done(state, intents.MOVE)
+    at_nodes = _nodes_project_state(quota_state)
     if is_moved:
-        held = Allocation.HELD if memory.outcome is None else Allocation.LEAVING
+        held = Allocation.HELD if state.outcome is None else Allocation.LEAVING
         at_nodes = replace(at_nodes, need=replace(at_nodes.need, volume=held), has_begun=True)
-    if need.volume is Allocation.HELD and intents.find(memory, intents.MOVE):  # a restored volume moves back
+    if need.volume is Allocation.HELD and intents.find(state, intents.MOVE):  # a restored volume moves back
         need = replace(need, volume=Allocation.WANTED if need.stays else Allocation.LEAVING)
-    return {memory.nodes_project: at_nodes, project: replace(standing, need=need)}
+    return {state.nodes_project: at_nodes, project: replace(quota_state, need=need)}
 
 
 def _nodes_project_state(state: QuotaState) -> QuotaState:
@@ -81,63 +81,63 @@ def _nodes_project_state(state: QuotaState) -> QuotaState:
 def request_admission[L: RunObserved](seen: L, context: ReconcileContext, ask: Callable[[L, ReconcileContext], L]) -> L:
     """Request a slot in the run queue, then quota through `ask`, and add what blocks the run. In this order a long
     queue costs no cloud request. If the quota was too small, check it first: a full queue must not hide that."""
-    quota_first = intents.find(seen.memory, TOO_SMALL_SINCE) is not None
+    quota_first = intents.find(seen.state, TOO_SMALL_SINCE) is not None
     if quota_first:
         seen = ask(seen, context)
         if seen.shortage is not None and not seen.shortage.passes:
             return seen
-    seen = replace(seen, no_room=context.take_turn())
-    return seen if quota_first or seen.no_room is not None else ask(seen, context)
+    seen = replace(seen, queue_error=context.take_turn())
+    return seen if quota_first or seen.queue_error is not None else ask(seen, context)
 
 
 def reserve_quota[L: RunObserved](
     seen: L,
     context: ReconcileContext,
-    standing: QuotaState,
+    quota_state: QuotaState,
     members: Sequence[QuotaNeed] = (),
     *,
     may_try: bool = False,
 ) -> L:
     """Reserve what the run still needs, or add the `shortage` to the observation. An unreadable quota only delays the
     start of a run, by up to `MAX_UNREAD_SECONDS`."""
-    memory = seen.memory
-    was_too_small = intents.find(memory, TOO_SMALL_SINCE) is not None
-    standing = replace(standing, has_error=False, is_stuck=False)
-    may_wait = not standing.has_begun and age_seconds(seen, UNREAD_SINCE) < MAX_UNREAD_SECONDS
+    state = seen.state
+    was_too_small = intents.find(state, TOO_SMALL_SINCE) is not None
+    quota_state = replace(quota_state, has_error=False, is_stuck=False)
+    may_wait = not quota_state.has_begun and age_seconds(seen, UNREAD_SINCE) < MAX_UNREAD_SECONDS
 
     def read() -> FreeQuota | None:
-        nonlocal memory
+        nonlocal state
         try:
             free = context.cinder.quota_left()
         except CinderbankError as error:
-            if may_wait and not needs_human(error.reason, retryable=isinstance(error, Retryable)):
+            if may_wait and not requires_user(error.reason, retryable=isinstance(error, Retryable)):
                 raise
             return None
-        memory = intents.drop(memory, UNREAD_SINCE)
+        state = intents.drop(state, UNREAD_SINCE)
         return free
 
     try:
         shortage = context.ask_quota(
-            QuotaRequest(context.project, standing, seen.now, read, members, may_try, was_too_small)
+            QuotaRequest(context.project, quota_state, seen.now, read, members, may_try, was_too_small)
         )
     except CinderbankError as error:
-        memory = intents.track_since(memory, UNREAD_SINCE, seen.now, holds=True)
+        state = intents.track_since(state, UNREAD_SINCE, seen.now, holds=True)
         unread = Shortage(frozenset(), f"the quota cannot be read: {error.message}", passes=True)
-        return replace(seen, memory=memory, shortage=unread)
+        return replace(seen, state=state, shortage=unread)
     is_too_small = shortage is not None and not shortage.passes
-    memory = intents.track_since(memory, TOO_SMALL_SINCE, seen.now, holds=is_too_small)
-    if not is_too_small and memory.last_error is not None and memory.last_error.reason == QUOTA_TOO_SMALL:
-        memory = replace(memory, failures=0, next_try_at=None)
-    return replace(seen, memory=memory, shortage=shortage)
+    state = intents.track_since(state, TOO_SMALL_SINCE, seen.now, holds=is_too_small)
+    if not is_too_small and state.last_error is not None and state.last_error.reason == QUOTA_TOO_SMALL:
+        state = replace(state, failures=0, next_try_at=None)
+    return replace(seen, state=state, shortage=shortage)
 
 
-def reserve_nodes_quota[L: RunObserved](seen: L, context: ReconcileContext, standing: QuotaState, step: Step) -> L:
+def reserve_nodes_quota[L: RunObserved](seen: L, context: ReconcileContext, quota_state: QuotaState, step: Step) -> L:
     """Reserve quota in the nodes' project if `step` moves the volume there, or add a temporary `shortage`. If waiting
     cannot help, let the step run: Cinder's refusal then leads to another transport."""
     devices = context.devices
     if devices is None or not isinstance(step, MoveVolume) or step.volume.id in seen.moved:
         return seen
-    at_nodes = replace(_nodes_project_state(standing), has_error=False, is_stuck=False)
+    at_nodes = replace(_nodes_project_state(quota_state), has_error=False, is_stuck=False)
     found = context.ask_quota(
         QuotaRequest(devices.other_project or "", at_nodes, seen.now, partial(try_read_quota, devices.cinder()))
     )

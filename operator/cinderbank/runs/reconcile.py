@@ -33,7 +33,7 @@ from cinderbank.runs.cleanup import is_canceled_early
 from cinderbank.runs.conditions import ConditionInputs, phase_message, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, reset_backoff, with_error
 from cinderbank.runs.rules import progress_for_status
-from cinderbank.runs.state import Memory, Phase, Record, RunIdentity, RunObserved, RunReport, TempResource
+from cinderbank.runs.state import Phase, Record, RunIdentity, RunObserved, RunReport, RunState, TempResource
 from cinderbank.runs.steps import (
     BackOff,
     Conclude,
@@ -67,7 +67,7 @@ class RunKind[L: RunObserved]:
     """Creates an observation that is still empty."""
     observe: Callable[[L, ReconcileContext], L]
     """Observes everything that the present state needs. Raises what the ports raise."""
-    with_updated_memory: Callable[[L], L]
+    with_updated_state: Callable[[L], L]
     next_step: Callable[[L], Step]
     phases: Sequence[tuple[str, Phase]]
     """The phase that begins with each step, from the last one back."""
@@ -76,7 +76,7 @@ class RunKind[L: RunObserved]:
     progress: Callable[[L, Any], TransferProgress | None]
     may_be_in_use: Callable[[L], bool] = lambda o: False
     """Returns True if somebody may be using what the run has created. Then the run never times out."""
-    longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
+    longest_wait_seconds: Callable[[Any, datetime], float] = lambda state, now: math.inf
     """Limits the wait for the next reconciliation, also during a back-off."""
     is_harmless: Callable[[Step], bool] = is_bookkeeping
     """Returns True for a step that does no damage if it was decided on facts that are some seconds old."""
@@ -109,7 +109,7 @@ it sooner than runs/wait_limits.py would, unless it has already worked for long.
 class ReconcileResult:
     """What a reconciliation did, for logs, metrics and the queue. The state and the report are already written."""
 
-    memory: Memory
+    state: RunState
     report: RunReport
     requeue_after_seconds: float | None
     """None means: nothing to do until the object changes."""
@@ -121,9 +121,9 @@ class ReconcileResult:
 def reconcile_run[L: RunObserved](kind: RunKind[L], record: Record, context: ReconcileContext) -> ReconcileResult:
     """Observe one backup or restore, take its next step, and write its status. Never raise an Exception."""
     now = context.clock.now()
-    memory = intents.clamp_future_times(record.memory, now)
+    state = intents.clamp_future_times(record.state, now)
     return _take_step(
-        kind, kind.observation(identity=record.identity, request=record.request, memory=memory, now=now), context
+        kind, kind.observation(identity=record.identity, request=record.request, state=state, now=now), context
     )
 
 
@@ -142,55 +142,55 @@ def reconcile_blocked[L: RunObserved](
     object that has ended, or that has created nothing, can be canceled and deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
-    memory = intents.clamp_future_times(record.memory, now)
-    initial = kind.observation(identity=identity, request=request, memory=memory, now=now, is_offline=True)
-    if (memory.is_final or is_canceled_early(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
+    state = intents.clamp_future_times(record.state, now)
+    initial = kind.observation(identity=identity, request=request, state=state, now=now, is_offline=True)
+    if (state.is_final or is_canceled_early(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
         return _take_step(kind, initial, offline)
-    memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
-    return _publish(kind, initial, offline, memory, None, None, error, max_delay_seconds)
+    state = with_error(state, error, now=now, seed=identity.uid, performing=False, may_end=False)
+    return _publish(kind, initial, offline, state, None, None, error, max_delay_seconds)
 
 
 def _take_step[L: RunObserved](kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
     """Observe, decide, record the intent, perform the step and publish. `initial` is the empty observation."""
-    memory, now = initial.memory, initial.now
+    state, now = initial.state, initial.now
     observed: L | None = None
     step: Step | None = None
     error: CinderbankError | None = None
     try:
         observed = (
-            kind.with_updated_memory(kind.observe(initial, context))
+            kind.with_updated_state(kind.observe(initial, context))
             if isinstance(context, ReconcileContext)
             else initial
         )
-        memory = observed.memory
+        state = observed.state
         step = kind.next_step(observed)
-        memory = step.begun(memory, now)
-        is_first_intent = bool(memory.intents) and not initial.memory.intents  # it admits the run for good
+        state = step.begun(state, now)
+        is_first_intent = bool(state.intents) and not initial.state.intents  # it admits the run for good
         if not is_first_intent and (refusal := job_slot_error(step, context)):
             raise refusal
         if (is_first_intent or not kind.is_harmless(step)) and _is_outdated(context, is_locked=step.durable):
             return _outdated_result(kind, initial, context)
         if step.durable:
             try:
-                context.records.remember(memory, _build_report(kind, initial, memory, observed, None))
+                context.records.remember(state, _build_report(kind, initial, state, observed, None))
             except CinderbankError as write_error:
                 return _unsaved_result(kind, initial, context, step, write_error)
-        memory = reset_backoff(_perform(step, observed, context, memory), now)
+        state = reset_backoff(_perform(step, observed, context, state), now)
         if step.durable:
-            memory = intents.mark_ended(memory, step.intent, now, is_known=True)
+            state = intents.mark_ended(state, step.intent, now, is_known=True)
     except Exception as raised:  # noqa: BLE001  an error of one object must not stop the others
         if step is None and _is_outdated(context, is_locked=True):
             return _outdated_result(kind, initial, context)  # for example, the Secret has new credentials
         error = as_cinderbank_error(raised)
         if step is not None and step.durable:
             is_known = not isinstance(error, OutcomeUnknown | BrokenInvariant)
-            memory = intents.mark_ended(memory, step.intent, context.clock.now(), is_known=is_known)
+            state = intents.mark_ended(state, step.intent, context.clock.now(), is_known=is_known)
         if error.reason == NO_TRANSFER_SLOT:
             # No job was started, so nothing has been written under the number of this attempt.
-            memory = replace(memory, transfer_attempt=initial.memory.transfer_attempt)
+            state = replace(state, transfer_attempt=initial.state.transfer_attempt)
         seed = initial.identity.uid
-        memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
-    return _publish(kind, initial, context, memory, observed, step, error)
+        state = with_error(state, error, now=now, seed=seed, performing=observed is not None)
+    return _publish(kind, initial, context, state, observed, step, error)
 
 
 def _is_outdated(context: OfflineContext, *, is_locked: bool) -> bool:
@@ -202,10 +202,10 @@ def _outdated_result[L: RunObserved](kind: RunKind[L], initial: L, context: Offl
     return _unsaved_result(kind, initial, context, None, error)
 
 
-def _perform[M: Memory](step: Step, observed: RunObserved, context: OfflineContext, memory: M) -> M:
+def _perform[M: RunState](step: Step, observed: RunObserved, context: OfflineContext, state: M) -> M:
     """Perform the step. Make a vanished resource a retryable error, and too many refusals a permanent one."""
     try:
-        performed: M = step.perform(observed, context, memory)
+        performed: M = step.perform(observed, context, state)
         return performed
     except SourceGone as error:
         if not isinstance(step, Effect) or step.ends_when_gone:
@@ -213,50 +213,50 @@ def _perform[M: Memory](step: Step, observed: RunObserved, context: OfflineConte
         # A resource disappeared after it was observed. The next reconciliation decides what that means.
         raise Conflict(error.message, request_id=error.request_id) from error
     except (Forbidden, OverQuota) as error:
-        last = observed.memory.last_error
-        is_repeated = observed.memory.failures >= MAX_REFUSALS and last is not None and last.reason == error.reason
-        delay = observed.memory.delay
+        last = observed.state.last_error
+        is_repeated = observed.state.failures >= MAX_REFUSALS and last is not None and last.reason == error.reason
+        delay = observed.state.delay
         is_worth_waiting = delay is not None and delay.held_seconds < WORK_FACTOR * delay.worked_seconds
         if step.intent not in STEPS_WITH_TEMPORARIES or not is_repeated or is_worth_waiting:
             raise
         message = (
-            f"{error.message}. It was refused {observed.memory.failures} times, so the temporary resources are deleted"
+            f"{error.message}. It was refused {observed.state.failures} times, so the temporary resources are deleted"
         )
         raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
 
 
 def _build_report[L: RunObserved](
-    kind: RunKind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None
+    kind: RunKind[L], initial: L, state: RunState, observed: L | None, waiting: Wait | None
 ) -> RunReport:
-    phase = phase_of(memory, initial.identity.deleting, kind.phases)
-    resources = _saved_temporaries(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    phase = phase_of(state, initial.identity.deleting, kind.phases)
+    resources = _saved_temporaries(state) if observed is None else kind.temporaries(replace(observed, state=state))
     if observed is not None and observed.unread is not None:
         listed = {each.id for each in resources}
         resources += tuple(
-            t for t in _saved_temporaries(memory) if t.kind in observed.unread_kinds and t.id not in listed
+            t for t in _saved_temporaries(state) if t.kind in observed.unread_kinds and t.id not in listed
         )
     inputs = ConditionInputs(
-        memory=memory,
+        state=state,
         deleting=initial.identity.deleting,
         working_reason=waiting.reason if waiting else str(phase),
-        working_message=waiting.message if waiting else phase_message(memory, phase),
+        working_message=waiting.message if waiting else phase_message(state, phase),
         temporaries=resources,
         is_observed=observed is not None,
     )
-    progress = None if observed is None else kind.progress(observed, memory)
+    progress = None if observed is None else kind.progress(observed, state)
     if observed is not None and progress is not None:
         progress = progress_for_status(progress, observed)
     return RunReport(phase, kind.conditions(inputs, initial.request), progress, resources)
 
 
-def _saved_temporaries(memory: Memory) -> tuple[TempResource, ...]:
+def _saved_temporaries(state: RunState) -> tuple[TempResource, ...]:
     """Return the temporary resources that the intents name, for use when the cloud cannot be read."""
     kinds = {intents.DRILL_IMAGE: "image", intents.DELTA_SNAPSHOT: "snapshot"}
-    begun = [(step, intents.find(memory, step)) for step in intents.MADE_IN_CLOUD]
+    begun = [(step, intents.find(state, step)) for step in intents.MADE_IN_CLOUD]
     return tuple(
         TempResource(kinds.get(step, step), intent.resource_id, "")
         for step, intent in begun
-        if intent is not None and intent.resource_id and intent.resource_id != memory.restored_volume_id
+        if intent is not None and intent.resource_id and intent.resource_id != state.restored_volume_id
     )
 
 
@@ -264,7 +264,7 @@ def _publish[L: RunObserved](
     kind: RunKind[L],
     initial: L,
     context: OfflineContext,
-    memory: Memory,
+    state: RunState,
     observed: L | None,
     step: Step | None,
     error: CinderbankError | None,
@@ -272,26 +272,26 @@ def _publish[L: RunObserved](
 ) -> ReconcileResult:
     """Apply the wait limits, write the status and the Events, and return the result with the requeue delay."""
     waiting = step if isinstance(step, Wait) else None
-    name = "" if step is None else type(step).__name__
+    name = "" if step is None else step.log_name()
     o = observed or replace(initial, is_offline=True)
-    memory = with_delay(memory, o, step, error)
-    if (outcome := timeout_outcome(memory, o.now, max_delay_seconds)) and not kind.may_be_in_use(o):
-        memory = Conclude(outcome).perform(o, context, memory)
+    state = with_delay(state, o, step, error)
+    if (outcome := timeout_outcome(state, o.now, max_delay_seconds)) and not kind.may_be_in_use(o):
+        state = Conclude(outcome).perform(o, context, state)
     try:
-        report = _build_report(kind, initial, memory, observed, waiting)
+        report = _build_report(kind, initial, state, observed, waiting)
         carry_over = context.carry_over if isinstance(context, ReconcileContext) else None
-        if carry_over and step and error is None and _may_carry_over(kind, initial, memory, step):
-            carry_over(memory)
+        if carry_over and step and error is None and _may_carry_over(kind, initial, state, step):
+            carry_over(state)
         elif not _is_object_gone(initial.identity, step, error):
-            context.records.publish(memory, report)
-        _emit_events(kind, initial, context.records, memory)
+            context.records.publish(state, report)
+        _emit_events(kind, initial, context.records, state)
     except CinderbankError as write_error:
         return _unsaved_result(kind, initial, context, step, write_error)
-    if seconds := _requeue_seconds(memory, step, error, initial.now):
+    if seconds := _requeue_seconds(state, step, error, initial.now):
         if waiting is not None and waiting.reason in CLOUD_POLL_REASONS and isinstance(context, ReconcileContext):
             seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, MAX_SPACING_SECONDS))
-        seconds = min(seconds, kind.longest_wait_seconds(memory, initial.now))
-    return ReconcileResult(memory, report, seconds, name, error)
+        seconds = min(seconds, kind.longest_wait_seconds(state, initial.now))
+    return ReconcileResult(state, report, seconds, name, error)
 
 
 def _unsaved_result[L: RunObserved](
@@ -301,34 +301,32 @@ def _unsaved_result[L: RunObserved](
     if isinstance(error, BrokenInvariant):  # StatusWriter reports refusals of the API server
         context.records.event(error.reason, error.message, warning=True)
     seconds = error.retry_after_seconds or (1.0 if isinstance(error, Conflict) else 5.0)
-    name = "" if step is None else type(step).__name__
-    return ReconcileResult(
-        initial.memory, _build_report(kind, initial, initial.memory, None, None), seconds, name, error
-    )
+    name = "" if step is None else step.log_name()
+    return ReconcileResult(initial.state, _build_report(kind, initial, initial.state, None, None), seconds, name, error)
 
 
-def _emit_events[L: RunObserved](kind: RunKind[L], initial: L, records: Records, memory: Memory) -> None:
+def _emit_events[L: RunObserved](kind: RunKind[L], initial: L, records: Records, state: RunState) -> None:
     """Create Events: one for each phase, each kind of error and each delay that lasts, but not for each retry."""
-    before, deleting = initial.memory, initial.identity.deleting
-    phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
+    before, deleting = initial.state, initial.identity.deleting
+    phase, outcome = phase_of(state, deleting, kind.phases), state.outcome
     if phase is not phase_of(before, deleting, kind.phases):
-        message = phase_message(memory, phase) if outcome is None else outcome.message
+        message = phase_message(state, phase) if outcome is None else outcome.message
         records.event(str(phase), message, warning=phase is Phase.FAILED)
-    if outcome is None and is_long_delayed(memory) and not is_long_delayed(before) and (cause := current_delay(memory)):
+    if outcome is None and is_long_delayed(state) and not is_long_delayed(before) and (cause := current_delay(state)):
         records.event(cause.reason, cause.message, warning=True)
-    error = memory.last_error
+    error = state.last_error
     if error is None or error == before.last_error:
         return
     if before.last_error is None or before.last_error.reason != error.reason or before.failures == 0:
         records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
 
 
-def _may_carry_over[L: RunObserved](kind: RunKind[L], initial: L, memory: Memory, step: Step) -> bool:
+def _may_carry_over[L: RunObserved](kind: RunKind[L], initial: L, state: RunState, step: Step) -> bool:
     """Return True if the status after a successful step may be left to the next reconciliation, which follows at once."""
-    before = initial.memory
+    before = initial.state
     if initial.identity.deleting or before.is_final:
         return False  # the next reconciliation may write nothing
-    if memory.outcome != before.outcome:
+    if state.outcome != before.outcome:
         return False  # a clean-up deletes only after the outcome is stored
     if before.failures:
         return False  # users and the members of its set must see that it has recovered, or has left the queue
@@ -340,11 +338,11 @@ def _is_object_gone(identity: RunIdentity, step: Step | None, error: CinderbankE
     return identity.deleting and error is None and isinstance(step, (Idle, RemoveFinalizer))
 
 
-def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
+def _requeue_seconds(state: RunState, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
     if error is not None:
-        if memory.next_try_at is None:
+        if state.next_try_at is None:
             return 0.0  # the error has ended the run, so clean up at once
-        return max(0.0, (memory.next_try_at - now).total_seconds())
+        return max(0.0, (state.next_try_at - now).total_seconds())
     if isinstance(step, Wait):
         return max(step.seconds, MIN_WAIT_SECONDS)
     if isinstance(step, Idle):

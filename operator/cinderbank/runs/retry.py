@@ -38,7 +38,7 @@ from cinderbank.errors import (
 from cinderbank.facts import SnapshotFacts, UserMessage, VolumeFacts
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, Phase, RecordedError, RunObserved, RunOutcome
+from cinderbank.runs.state import Phase, RecordedError, RunObserved, RunOutcome, RunState
 
 PERMANENT_FAILURES = (SourceGone, Unsupported, ResourceFailed, DataCorrupt)
 NO_TRANSFER_SLOT = "NoTransferSlot"
@@ -61,55 +61,55 @@ def as_cinderbank_error(error: Exception) -> CinderbankError:
     ).with_traceback(error.__traceback__)
 
 
-def with_error[M: Memory](
-    memory: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
+def with_error[M: RunState](
+    state: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
 ) -> M:
     """Return the state after this error: with a back-off, whose jitter depends on `seed` (the UID), or as Failed.
 
     Pass `may_end=False` for an error in the environment, which must not end the run. Nothing changes if the same error
     recurs during its back-off, as when a watch event starts a reconciliation.
     """
-    last = memory.last_error
+    last = state.last_error
     is_same = last is not None and last.reason == error.reason
     if last is not None and error.reason == NO_TRANSFER_SLOT:
         is_same = last.message == error.message  # the message contains the queue position
-    if is_same and memory.next_try_at is not None and memory.next_try_at > now:
-        return memory
+    if is_same and state.next_try_at is not None and state.next_try_at > now:
+        return state
     recorded = to_recorded_error(error, now, retryable=not isinstance(error, Permanent))
     is_fatal = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
-    if may_end and is_fatal and memory.outcome is None:
+    if may_end and is_fatal and state.outcome is None:
         outcome = RunOutcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
-        return with_outcome(replace(memory, last_error=recorded), outcome)
+        return with_outcome(replace(state, last_error=recorded), outcome)
     is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # counted anew: too many end the run
-    failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else memory.failures + 1
+    failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else state.failures + 1
     wait = timedelta(seconds=delay_seconds(error, failures, seed))
-    return replace(memory, failures=failures, last_error=recorded, next_try_at=now + wait)
+    return replace(state, failures=failures, last_error=recorded, next_try_at=now + wait)
 
 
-def with_failed_transfer[M: Memory](memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
+def with_failed_transfer[M: RunState](state: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
     """Return the state after a failed transfer, with a growing back-off. `counts` charges it to `retry_limit`."""
     step = intents.TRANSFER_ERRORS if counts else intents.TRANSFER_OUTAGES
-    started = intents.find(memory, intents.TRANSFER)
+    started = intents.find(state, intents.TRANSFER)
     ran_seconds = 0.0 if started is None else intents.age_seconds(started, now)
     if not counts and ran_seconds > LONG_RUN_SECONDS:
-        memory = intents.drop(memory, step)  # the system had recovered: this is a new outage
-    memory = intents.mark_begun(memory, step, now, creates=False)
-    memory = replace(memory, failures=intents.count_tries(memory, step) - 1, next_try_at=None)
-    return with_error(memory, error, now=now, seed=seed, performing=False, may_end=False)
+        state = intents.drop(state, step)  # the system had recovered: this is a new outage
+    state = intents.mark_begun(state, step, now, creates=False)
+    state = replace(state, failures=intents.count_tries(state, step) - 1, next_try_at=None)
+    return with_error(state, error, now=now, seed=seed, performing=False, may_end=False)
 
 
-def with_outcome[M: Memory](memory: M, outcome: RunOutcome) -> M:
+def with_outcome[M: RunState](state: M, outcome: RunOutcome) -> M:
     """Return the state with the run's outcome decided. The clean-up that follows starts with no failures."""
-    return replace(memory, outcome=outcome, failures=0, next_try_at=None)
+    return replace(state, outcome=outcome, failures=0, next_try_at=None)
 
 
-def reset_backoff[M: Memory](memory: M, now: datetime) -> M:
+def reset_backoff[M: RunState](state: M, now: datetime) -> M:
     """Clear the failures after a reconciliation without an error. Keep a back-off that is still running, unless it was
     for a transfer slot: the object was then woken because it has one."""
-    has_waited = memory.last_error is not None and memory.last_error.reason == NO_TRANSFER_SLOT
-    if memory.next_try_at is not None and memory.next_try_at > now and not has_waited:
-        return memory
-    return replace(memory, failures=0, next_try_at=None)
+    has_waited = state.last_error is not None and state.last_error.reason == NO_TRANSFER_SLOT
+    if state.next_try_at is not None and state.next_try_at > now and not has_waited:
+        return state
+    return replace(state, failures=0, next_try_at=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,12 +228,12 @@ CLOCK_SKEW = timedelta(minutes=1)
 
 
 def fetch_messages(
-    suspects: Iterable[tuple[SnapshotFacts | VolumeFacts, str]], memory: Memory, cinder: Cinder
+    suspects: Iterable[tuple[SnapshotFacts | VolumeFacts, str]], state: RunState, cinder: Cinder
 ) -> tuple[UserMessage, ...]:
     """Return Cinder's user messages about each resource since its step began. Skip those that cannot be read."""
     found: list[UserMessage] = []
     for resource, step in suspects:
-        intent = intents.find(memory, step)
+        intent = intents.find(state, step)
         if intent is None:
             continue
         try:

@@ -30,7 +30,7 @@ from cinderbank.facts import (
 )
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, poll_seconds, repeat_delay_seconds
-from cinderbank.runs.state import Memory, Phase, RunObserved, RunOutcome
+from cinderbank.runs.state import Phase, RunObserved, RunOutcome, RunState
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -60,15 +60,15 @@ def apply_rules[L: RunObserved](rules: Iterable[Callable[[L], Step | None]], o: 
 
 def apply_backoff(o: RunObserved, step: Step) -> Step:
     """Return the step, or a wait until the end of the back-off if this step has to respect it."""
-    memory = o.memory
+    state = o.state
     if not isinstance(step, Effect | BackOff) or isinstance(step, ForgetTransfer):
         return step
-    if memory.next_try_at is None:
+    if state.next_try_at is None:
         return step
-    error = memory.last_error
+    error = state.last_error
     if error is not None and error.reason == NO_TRANSFER_SLOT:
         return step  # the run was woken because a slot is free, and requesting one costs nothing
-    seconds = (memory.next_try_at - o.now).total_seconds()
+    seconds = (state.next_try_at - o.now).total_seconds()
     if seconds <= 0:
         return step
     reason, text = (error.reason, error.message) if error else ("BackingOff", "")
@@ -91,17 +91,17 @@ def first_usable[R: (SnapshotFacts, VolumeFacts, ImageFacts)](
 
 
 def wait_in_queue(o: RunObserved) -> Step | None:
-    return None if o.no_room is None else BackOff(o.no_room)
+    return None if o.queue_error is None else BackOff(o.queue_error)
 
 
 def age_seconds(o: RunObserved, step: str) -> float:
-    intent = intents.find(o.memory, step)
+    intent = intents.find(o.state, step)
     return 0.0 if intent is None else intents.age_seconds(intent, o.now)
 
 
 def wait_for_create(o: RunObserved, step: str) -> Wait | None:
     """Return a wait while the resource that `step` requested may still appear, else None."""
-    seconds = intents.unsettled_seconds(o.memory, step, o.now)
+    seconds = intents.unsettled_seconds(o.state, step, o.now)
     if seconds <= 0:
         return None
     return Wait(min(seconds, 5.0), "Settling", f"waiting for the requested {step} to appear")
@@ -109,16 +109,16 @@ def wait_for_create(o: RunObserved, step: str) -> Wait | None:
 
 def remove_failed(o: RunObserved, step: str, delete: Delete, error: CinderbankError) -> Step:
     """Return the throttled `delete` of a failed resource, so that `step` repeats. Raise `error` past `retry_limit`."""
-    if intents.count_tries(o.memory, step) > o.request.retry_limit:
+    if intents.count_tries(o.state, step) > o.request.retry_limit:
         raise error
     return throttle_delete(o, delete)
 
 
 def wait_before_retry(o: RunObserved, step: str, error: CinderbankError) -> Wait | None:
     """Return the wait before `step` recreates its lost resource, or None. Raise `error` past `retry_limit`."""
-    if not intents.made_something(o.memory, step):
+    if not intents.made_something(o.state, step):
         return None
-    tries = intents.count_tries(o.memory, step)
+    tries = intents.count_tries(o.state, step)
     if tries > o.request.retry_limit:
         raise error
     seconds = repeat_delay_seconds(tries, o.identity.uid) - age_seconds(o, step)
@@ -220,7 +220,7 @@ def progress_for_status(progress: TransferProgress, o: RunObserved) -> TransferP
     job = o.transfer
     if not isinstance(job, JobRunning) or job.moved_at is None or is_silent(job.moved_at, o.now):
         return replace(progress, rate_bytes_per_second=0.0, eta_seconds=None)
-    is_repeating = progress.bytes_processed < (o.memory.furthest_bytes or 0)
+    is_repeating = progress.bytes_processed < (o.state.furthest_bytes or 0)
     return replace(progress, eta_seconds=None) if is_repeating else progress
 
 
@@ -239,7 +239,7 @@ def retry_missing_manifest(o: RunObserved) -> Step | None:
 
 def retry_transfer(o: RunObserved, error: CinderbankError) -> ForgetTransfer:
     """Return the step that discards the failed transfer and counts a retry. Raise once `retry_limit` is used up."""
-    failures, limit = intents.count_tries(o.memory, intents.TRANSFER_ERRORS), o.request.retry_limit
+    failures, limit = intents.count_tries(o.state, intents.TRANSFER_ERRORS), o.request.retry_limit
     if failures < limit:
         return ForgetTransfer(error, counts=True)
     message = f"{error.message} (attempt {failures + 1} of {limit + 1}, the last one)"
@@ -285,15 +285,15 @@ def delete_volumes(o: RunObserved, volumes: Sequence[VolumeFacts]) -> DeleteVolu
 
 def deleting_seconds(o: RunObserved, step: str) -> float:
     """Return the seconds since the delete `step` was requested or, until then, since the clean-up began."""
-    outcome = o.memory.outcome
-    if outcome is None or intents.find(o.memory, step) is not None:
+    outcome = o.state.outcome
+    if outcome is None or intents.find(o.state, step) is not None:
         return age_seconds(o, step)
     return max(0.0, (o.now - outcome.at).total_seconds())
 
 
 def wait_until_settled(o: RunObserved, *steps: str) -> Wait | None:
     """Return a wait while an unconfirmed request of any of `steps` may still take effect, else None."""
-    seconds = max(intents.unsettled_seconds(o.memory, step, o.now) for step in steps)
+    seconds = max(intents.unsettled_seconds(o.state, step, o.now) for step in steps)
     if seconds <= 0:
         return None
     message = "waiting in case an unanswered request still takes effect"
@@ -303,8 +303,8 @@ def wait_until_settled(o: RunObserved, *steps: str) -> Wait | None:
 def clean_up_late(o: RunObserved, clean: Callable[[], Step | None]) -> Step | None:
     """Return the next step of a finished run with unanswered requests, else None. Poll until they can no longer take
     effect, and use `clean` to delete whatever they create."""
-    outcome, pending = o.memory.outcome, intents.lost_requests(o.memory, o.now)
-    if outcome is None or not intents.has_lost(o.memory):
+    outcome, pending = o.state.outcome, intents.lost_requests(o.state, o.now)
+    if outcome is None or not intents.has_lost(o.state):
         return None
     if o.is_offline and (pending or not o.identity.deleting):
         return BackOff(Unavailable("it is not known whether an unanswered request has taken effect"))
@@ -316,14 +316,14 @@ def clean_up_late(o: RunObserved, clean: Callable[[], Step | None]) -> Step | No
     return Wait(min(seconds, LATE_POLL_SECONDS), "Settling", "waiting in case an unanswered request still takes effect")
 
 
-def is_cleanup_failing(memory: Memory) -> bool:
-    repeats = [each.tries for each in memory.intents if each.step.startswith("delete-")]
-    return max(memory.failures, *repeats, 0) >= FAILING_CLEANUP_TRIES
+def is_cleanup_failing(state: RunState) -> bool:
+    repeats = [each.tries for each in state.intents if each.step.startswith("delete-")]
+    return max(state.failures, *repeats, 0) >= FAILING_CLEANUP_TRIES
 
 
 def throttle_delete[D: Delete](o: RunObserved, delete: D) -> D | Wait:
     """Return `delete`, or a growing wait if the deletion of the same resource was requested recently."""
-    last = intents.find(o.memory, delete.intent)
+    last = intents.find(o.state, delete.intent)
     if last is None or last.resource_id != delete.resource_id:
         return delete
     seconds = repeat_delay_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)

@@ -1,4 +1,4 @@
-"""The data of one reconciliation: the request, the persisted state (`Memory`), the observation and the report.
+"""The data of one reconciliation: the request, the persisted state (`RunState`), the observation and the report.
 
 controllers/runs/reconciler.py builds a `Record` from a custom resource, and writes the state and the report into its
 status. The report is never read back.
@@ -192,7 +192,7 @@ class RunOutcome:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Memory:
+class RunState:
     """The state of a run that is persisted in its status: only what cannot be observed in the cloud or the bank."""
 
     project: str | None = None
@@ -207,7 +207,7 @@ class Memory:
     started_at: datetime | None = None
     source: VolumeFacts | None = None
     """The source volume as it was when the run began. Its status is not current."""
-    claim: PvcVolume | None = None
+    pvc: PvcVolume | None = None
     """For a backup: the PVC that led to the source volume. For a restore: the PVC that gets the new volume."""
     snapshot_taken_at: datetime | None = None
     size_bytes: int | None = None
@@ -271,7 +271,7 @@ def required[T](value: T | None) -> T:
 class Record:
     identity: RunIdentity
     request: Request
-    memory: Memory
+    state: RunState
 
     @property
     def is_canceled(self) -> bool:
@@ -279,7 +279,7 @@ class Record:
 
     @property
     def is_ending(self) -> bool:
-        return self.memory.outcome is not None or self.is_canceled
+        return self.state.outcome is not None or self.is_canceled
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -294,7 +294,7 @@ class RunObserved(Record):
     now: datetime
     is_offline: bool = False
     """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
-    no_room: CinderbankError | None = None
+    queue_error: CinderbankError | None = None
     """Set while the run waits in the run queue, and so may create nothing in the cloud."""
     shortage: Shortage | None = None
     """Why the quota does not allow the next step."""

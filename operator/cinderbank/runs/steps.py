@@ -33,12 +33,12 @@ from cinderbank.runs.pvc.interface import Pvcs
 from cinderbank.runs.quota import QuotaRequest, Shortage, check_quota_alone
 from cinderbank.runs.retry import to_recorded_error, with_failed_transfer, with_outcome
 from cinderbank.runs.state import (
-    Memory,
     Phase,
     RecordedError,
     RunObserved,
     RunOutcome,
     RunReport,
+    RunState,
     Transport,
     TransportChoice,
     required,
@@ -48,12 +48,12 @@ from cinderbank.runs.state import (
 class Records(Protocol):
     """Reads and writes the stored state of one object, as it was when this reconciliation began."""
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
+    def remember(self, state: RunState, report: RunReport) -> None:
         """Write the status durably before returning. Raise Conflict if the object's resourceVersion has changed since
         this reconciliation began, so that of two operators only one continues with a create. Also raises Unavailable,
         or SourceGone if the object no longer exists."""
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
+    def publish(self, state: RunState, report: RunReport) -> None:
         """Write the status at the end of a reconciliation, if it has changed. Rate-limit writes that change only the
         progress. Raise the same errors as `remember`."""
 
@@ -84,11 +84,11 @@ class ReconcileContext(OfflineContext):
     identities: BackupIdSource
     site: str
     """Name of this site, from spec.site of the BackupBank."""
-    claims: Pvcs
+    pvcs: Pvcs
     key_manager: KeyManager
     project: str = ""
     """Identifies the OpenStack project."""
-    whereabouts: str = ""
+    location: str = ""
     """Cloud, project and region, for people."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Requests a slot in the run queue. Returns None once the run has one, or else why it must wait."""
@@ -99,7 +99,7 @@ class ReconcileContext(OfflineContext):
     confirm_reads: Callable[[bool], bool] = lambda is_locked: True
     """Reads again what this reconciliation has taken over from the last one, and returns True if nothing has changed.
     Its argument is True if a write with the optimistic lock follows, which confirms the object itself."""
-    carry_over: Callable[[Memory], None] | None = None
+    carry_over: Callable[[RunState], None] | None = None
     """Passes a state to the next reconciliation without writing it. It may get lost. None if each must be written."""
     ask_job_slot: Callable[[], CinderbankError | None] = lambda: None
     """Queues the run and returns why, if its job is known to get no slot now. Constant within a reconciliation."""
@@ -123,19 +123,25 @@ class Step(ABC):
     __slots__ = ()
     intent: ClassVar[str] = ""
     durable: ClassVar[bool] = False
+    logged_as: ClassVar[str] = ""
+    """The name of the step in logs and results, if that is not the name of its class."""
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
+    @classmethod
+    def log_name(cls) -> str:
+        return vars(cls).get("logged_as") or cls.__name__
+
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
         """Return the persisted state with the intent of this step recorded."""
         if not self.intent:
-            return memory
+            return state
         if self.intent == intents.TRANSFER:
             # Counted before the start, because two attempts must never write under the same number.
-            memory = replace(memory, transfer_attempt=memory.transfer_attempt + 1)
-        return intents.mark_begun(memory, self.intent, now, creates=self.durable)
+            state = replace(state, transfer_attempt=state.transfer_attempt + 1)
+        return intents.mark_begun(state, self.intent, now, creates=self.durable)
 
     @abstractmethod
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        """Take the step, with at most one effect, and return `memory` with its result. `memory` already contains the
+    def perform(self, o: Any, context: Any, state: Any) -> Any:
+        """Take the step, with at most one effect, and return `state` with its result. `state` already contains the
         intent, and `o` is the observation that led to the step. Errors of the clients propagate."""
 
 
@@ -151,8 +157,8 @@ class Effect(Step):
 class Idle(Step):
     """Do nothing until the object changes."""
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
-        return memory
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,8 +171,8 @@ class Wait(Step):
     lacks_timeout: bool = field(default=False, compare=False)
     """True if the wait counts as a delay, even with a reason that runs/wait_limits.py treats as work or as queueing."""
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
-        return memory
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +181,7 @@ class BackOff(Step):
 
     error: CinderbankError
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
         raise self.error
 
 
@@ -183,16 +189,16 @@ class BackOff(Step):
 class AddFinalizer(Step):
     """Add the finalizer before the first effect, so that `kubectl delete` cannot leave resources behind."""
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
         context.records.add_finalizer()
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveFinalizer(Step):
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
         context.records.remove_finalizer()
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,12 +207,12 @@ class Conclude(Step):
 
     outcome: RunOutcome
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
         outcome = self.outcome
         if outcome.phase is Phase.FAILED:
             error = RecordedError(outcome.reason, outcome.message, o.now, retryable=False)
-            memory = replace(memory, last_error=error)
-        return with_outcome(memory, outcome)
+            state = replace(state, last_error=error)
+        return with_outcome(state, outcome)
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,21 +222,21 @@ class Finish(Step):
 
     outcome: RunOutcome
 
-    def perform[M: Memory](self, o: RunObserved, context: OfflineContext, memory: M) -> M:
-        ended_at = memory.completed_at or o.now
-        kept = intents.lost_requests(memory, o.now)
-        if snapshot := intents.find(memory, intents.DELTA_SNAPSHOT):
+    def perform[M: RunState](self, o: RunObserved, context: OfflineContext, state: M) -> M:
+        ended_at = state.completed_at or o.now
+        kept = intents.lost_requests(state, o.now)
+        if snapshot := intents.find(state, intents.DELTA_SNAPSHOT):
             kept = (*kept, snapshot)
-        return replace(with_outcome(memory, self.outcome), completed_at=ended_at, intents=kept)
+        return replace(with_outcome(state, self.outcome), completed_at=ended_at, intents=kept)
 
 
 @dataclass(frozen=True, slots=True)
 class CancelTransfer(Effect):
     """End a running transfer, or discard the result of one that has ended. This is not a failure."""
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.transfers.forget()
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,10 +247,10 @@ class ForgetTransfer(Effect):
     counts: bool
     """True if it counts towards `retry_limit`. An outage never does."""
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.transfers.forget()
         seed = o.identity.uid
-        return with_failed_transfer(memory, self.error, counts=self.counts, now=o.now, seed=seed)
+        return with_failed_transfer(state, self.error, counts=self.counts, now=o.now, seed=seed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,9 +259,9 @@ class ChooseTransport(Step):
 
     choice: TransportChoice
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.records.event(self.choice.reason, self.choice.message)
-        return with_choice(memory, self.choice)
+        return with_choice(state, self.choice)
 
 
 @dataclass(frozen=True, slots=True)
@@ -264,10 +270,10 @@ class FallBack(Effect):
 
     choice: TransportChoice
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.transfers.forget()
         context.records.event(self.choice.reason, self.choice.message, warning=True)
-        return with_fallback(memory, self.choice)
+        return with_fallback(state, self.choice)
 
 
 def handle_refused_format(error: Unsupported, asked: Transport, chosen: Transport | None) -> FallBack:
@@ -297,14 +303,14 @@ class Delete(Effect):
     because: CinderbankError | None = None
     """The failure that made the resource useless, to be shown to the user. None if it is simply not needed any more."""
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
-        return intents.mark_delete_begun(memory, self.intent, self.resource_id, now)
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
+        return intents.mark_delete_begun(state, self.intent, self.resource_id, now)
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         self.delete(context)
         if self.because is None:
-            return memory
-        return replace(memory, last_error=to_recorded_error(self.because, o.now, retryable=True))
+            return state
+        return replace(state, last_error=to_recorded_error(self.because, o.now, retryable=True))
 
     @abstractmethod
     def delete(self, context: ReconcileContext) -> None: ...
@@ -333,9 +339,9 @@ class DeleteSecret(Delete):
     intent = "delete-secret"
     kind = "secret"
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         self.delete(context)
-        return intents.mark_done(memory, self.intent)
+        return intents.mark_done(state, self.intent)
 
     def delete(self, context: ReconcileContext) -> None:
         context.key_manager.delete_secret(self.resource_id)
@@ -346,8 +352,8 @@ class DeleteVolume(Delete):
     intent = "delete-volume"
     kind = "volume"
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
-        return Delete.perform(self, o, replace(context, cinder=cinder_for(self.resource_id, o, context)), memory)
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
+        return Delete.perform(self, o, replace(context, cinder=cinder_for(self.resource_id, o, context)), state)
 
     def delete(self, context: ReconcileContext) -> None:
         self.send(context.cinder)
@@ -374,7 +380,7 @@ def is_bookkeeping(step: Step) -> bool:
     return type(step) in (Idle, Wait, BackOff, AddFinalizer, RemoveFinalizer, ChooseTransport, Finish)
 
 
-def can_status_wait(step: Step, before: Memory) -> bool:
+def can_status_wait(step: Step, before: RunState) -> bool:
     """Return True if the result of the step may be written together with that of the next step, or with its intent.
     Nobody else may depend on that result, and after a crash the run must find it again, or repeat the step."""
     is_deletion = type(step) in (DeleteImage, DeleteVolume, DeleteSnapshot)

@@ -53,12 +53,12 @@ def describe_omissions(tags: Mapping[str, str]) -> str:
     return keys and f"the backup lacks metadata or image properties that are too long for it ({keys})"
 
 
-def format_keys(keys: Iterable[str], most_characters: int = 2000) -> str:
+def format_keys(keys: Iterable[str], max_characters: int = 2000) -> str:
     """Return the sorted keys as a comma-separated text. Those that do not fit are only counted."""
     names = sorted(key[:100] for key in keys)
     text = ", ".join(names)
     for shown in range(len(names) - 1, 0, -1):
-        if len(text) <= most_characters:
+        if len(text) <= max_characters:
             break
-        text = format_names(names, most=shown)
+        text = format_names(names, maximum=shown)
     return text

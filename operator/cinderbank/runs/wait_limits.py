@@ -15,11 +15,11 @@ A failed attempt that got no further than an earlier one counts as delay. docs/r
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from cinderbank.errors import CinderbankError, Permanent, needs_human
+from cinderbank.errors import CinderbankError, Permanent, requires_user
 from cinderbank.facts import JobRunning
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import DelayState, Memory, Phase, RunDelay, RunObserved, RunOutcome
+from cinderbank.runs.state import DelayState, Phase, RunDelay, RunObserved, RunOutcome, RunState
 from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetTransfer, Step, Wait
 
 STALLED_SECONDS = 900
@@ -53,37 +53,37 @@ REPEATABLE_STEPS = (intents.TRANSFER, intents.COMPARE, intents.DEVICE, "delete-"
 BLOCKED_STATES = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayState.WAITING})
 
 
-def current_delay(memory: Memory) -> RunDelay | None:
-    delay = memory.delay
+def current_delay(state: RunState) -> RunDelay | None:
+    delay = state.delay
     return delay if delay is not None and delay.state in BLOCKED_STATES else None
 
 
-def is_long_delayed(memory: Memory) -> bool:
-    return memory.delay is not None and memory.delay.held_seconds >= STALLED_SECONDS
+def is_long_delayed(state: RunState) -> bool:
+    return state.delay is not None and state.delay.held_seconds >= STALLED_SECONDS
 
 
-def worked_seconds(memory: Memory, now: datetime) -> int:
+def worked_seconds(state: RunState, now: datetime) -> int:
     """Return how long the run has worked on its volume and image."""
-    if cause := current_delay(memory):
+    if cause := current_delay(state):
         return cause.worked_seconds
-    creates = [each for each in memory.intents if each.step in (intents.VOLUME, intents.IMAGE)]
+    creates = [each for each in state.intents if each.step in (intents.VOLUME, intents.IMAGE)]
     age = max((intents.age_seconds(each, now) for each in creates), default=0)
-    return max(0, int(age) - (0 if memory.delay is None else memory.delay.held_seconds))
+    return max(0, int(age) - (0 if state.delay is None else state.delay.held_seconds))
 
 
-def delay_limit_seconds(memory: Memory, now: datetime) -> int:
+def delay_limit_seconds(state: RunState, now: datetime) -> int:
     """Return how long the run may be blocked while it has resources in the cloud."""
-    base_seconds = TRANSFER_LIMIT_SECONDS if memory.furthest_bytes else BASE_LIMIT_SECONDS
-    return min(base_seconds + WORK_FACTOR * worked_seconds(memory, now), MAX_DELAY_SECONDS)
+    base_seconds = TRANSFER_LIMIT_SECONDS if state.furthest_bytes else BASE_LIMIT_SECONDS
+    return min(base_seconds + WORK_FACTOR * worked_seconds(state, now), MAX_DELAY_SECONDS)
 
 
-def timeout_outcome(memory: Memory, now: datetime, max_seconds: int = MAX_DELAY_SECONDS) -> RunOutcome | None:
+def timeout_outcome(state: RunState, now: datetime, max_seconds: int = MAX_DELAY_SECONDS) -> RunOutcome | None:
     """Return a Failed outcome if the run has held cloud resources for too long without progress, else None."""
-    delay = memory.delay
-    if delay is None or memory.outcome is not None or not intents.has_created(memory):
+    delay = state.delay
+    if delay is None or state.outcome is not None or not intents.has_created(state):
         return None
-    seconds, limit = delay.held_seconds, delay_limit_seconds(memory, now)
-    if delay.state is DelayState.UNOBSERVED and memory.furthest_bytes:
+    seconds, limit = delay.held_seconds, delay_limit_seconds(state, now)
+    if delay.state is DelayState.UNOBSERVED and state.furthest_bytes:
         limit = MAX_DELAY_SECONDS  # its job may be working well
     if delay.state is DelayState.QUEUED:
         seconds, limit = seconds + delay.paused_seconds, MAX_DELAY_SECONDS
@@ -96,27 +96,27 @@ def timeout_outcome(memory: Memory, now: datetime, max_seconds: int = MAX_DELAY_
     return RunOutcome(Phase.FAILED, delay.reason, message, now)
 
 
-def with_delay[M: Memory](memory: M, o: RunObserved, step: Step | None, error: CinderbankError | None) -> M:
+def with_delay[M: RunState](state: M, o: RunObserved, step: Step | None, error: CinderbankError | None) -> M:
     """Return the state with its delay updated after a reconciliation. `step` is None if nothing could be observed."""
-    outcome, job = memory.outcome, o.transfer
-    is_idle = memory.is_final and not o.identity.deleting
-    if is_idle or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
-        return replace(memory, delay=None, furthest_bytes=None)
-    if outcome is None and error is None and _is_progress(o.memory, step):
-        return replace(memory, delay=None, furthest_bytes=None)
+    outcome, job = state.outcome, o.transfer
+    is_idle = state.is_final and not o.identity.deleting
+    if is_idle or outcome != o.state.outcome or isinstance(step, Conclude | Finish):
+        return replace(state, delay=None, furthest_bytes=None)
+    if outcome is None and error is None and _is_progress(o.state, step):
+        return replace(state, delay=None, furthest_bytes=None)
     processed = job.progress.bytes_processed if isinstance(job, JobRunning) and job.progress else 0
-    if outcome is None and processed > (memory.furthest_bytes or 0):
-        memory = replace(memory, delay=None, furthest_bytes=processed)
-    delay = _detect_delay(memory, o, step, error)
-    if delay is None or (delay.state is DelayState.QUEUED and not intents.has_created(memory)):
-        return replace(memory, delay=None)  # thousands may be queued, so that must cost no write
-    delay = replace(delay, worked_seconds=worked_seconds(memory, o.now) if delay.state in BLOCKED_STATES else 0)
-    if memory.delay is None:
-        return memory if delay.state is DelayState.WORKING else replace(memory, delay=delay)
-    return replace(memory, delay=_extend_delay(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer)))
+    if outcome is None and processed > (state.furthest_bytes or 0):
+        state = replace(state, delay=None, furthest_bytes=processed)
+    delay = _detect_delay(state, o, step, error)
+    if delay is None or (delay.state is DelayState.QUEUED and not intents.has_created(state)):
+        return replace(state, delay=None)  # thousands may be queued, so that must cost no write
+    delay = replace(delay, worked_seconds=worked_seconds(state, o.now) if delay.state in BLOCKED_STATES else 0)
+    if state.delay is None:
+        return state if delay.state is DelayState.WORKING else replace(state, delay=delay)
+    return replace(state, delay=_extend_delay(state.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer)))
 
 
-def _is_progress(before: Memory, step: Step | None) -> bool:
+def _is_progress(before: RunState, step: Step | None) -> bool:
     if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
         return False
     if isinstance(step, DeleteImage) and before.outcome is None:
@@ -124,22 +124,24 @@ def _is_progress(before: Memory, step: Step | None) -> bool:
     return not step.intent.startswith(REPEATABLE_STEPS) or intents.find(before, step.intent) is None
 
 
-def _detect_delay(memory: Memory, o: RunObserved, step: Step | None, error: CinderbankError | None) -> RunDelay | None:
+def _detect_delay(
+    run_state: RunState, o: RunObserved, step: Step | None, error: CinderbankError | None
+) -> RunDelay | None:
     """Return the state and the cause of the delay that this reconciliation shows, or the earlier delay if unchanged."""
-    before, working = memory.delay, RunDelay(DelayState.WORKING, "", "", o.now)
+    before, working = run_state.delay, RunDelay(DelayState.WORKING, "", "", o.now)
     if error := error or (step.error if isinstance(step, ForgetTransfer) else None):
-        needs_person = needs_human(error.reason, retryable=not isinstance(error, Permanent))
+        needs_person = requires_user(error.reason, retryable=not isinstance(error, Permanent))
         state = DelayState.UNOBSERVED if step is None else DelayState.FAILING
-        if not needs_person and (error.reason in QUEUE_REASONS or error is o.no_room):
+        if not needs_person and (error.reason in QUEUE_REASONS or error is o.queue_error):
             state = DelayState.QUEUED
-        last = memory.last_error  # constant during a back-off, so that an early reconciliation writes nothing
+        last = run_state.last_error  # constant during a back-off, so that an early reconciliation writes nothing
         message = last.message if last is not None and last.reason == error.reason else error.message
         return RunDelay(state, error.reason, message, o.now, needs_person)
-    if memory.failures or _is_retry_unproven(before, o):
+    if run_state.failures or _is_retry_unproven(before, o):
         return before
     if not isinstance(step, Wait) or step.reason == "Settling":
         is_over = before is not None and before.state in (DelayState.UNOBSERVED, DelayState.QUEUED)
-        return working if is_over or _is_progress(o.memory, step) else before
+        return working if is_over or _is_progress(o.state, step) else before
     if step.reason in WORK_REASONS and not step.lacks_timeout:
         return working
     is_queued = step.reason in QUEUE_REASONS and not step.lacks_timeout
@@ -148,7 +150,7 @@ def _detect_delay(memory: Memory, o: RunObserved, step: Step | None, error: Cind
 
 def _is_retry_unproven(before: RunDelay | None, o: RunObserved) -> bool:
     """Return True while a new attempt has not yet shown that the cause of the last failure is gone."""
-    job, begun = o.transfer, intents.find(o.memory, intents.COMPARE) or intents.find(o.memory, intents.TRANSFER)
+    job, begun = o.transfer, intents.find(o.state, intents.COMPARE) or intents.find(o.state, intents.TRANSFER)
     if before is None or before.state is not DelayState.FAILING or begun is None or not isinstance(job, JobRunning):
         return False
     if job.obstacle or (not job.waiting and before.reason in START_FAILURE_REASONS):

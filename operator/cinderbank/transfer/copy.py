@@ -151,7 +151,7 @@ class _CopyAttempt:
         # Deleted only now: an attempt that finds the manifest needs no journal any more.
         delete_journal(self._target.store, self._session)
         try:
-            self._target.seal(site, copy_id, self._original.description.volume_id)
+            self._target.commit(site, copy_id, self._original.description.volume_id)
         except ReusesDamage:
             # Every resumed attempt would find this manifest. After the tombstone, the operator takes the next id.
             self._target.discard(site, copy_id)

@@ -111,7 +111,7 @@ class ImageBody(ABC):
             self.salvaged = RangeCollector()
         digest = hashlib.sha512()
         try:
-            with self._reader.flight(self._min_in_flight) as pool, HashThread(digest) as hasher:
+            with self._reader.pool(self._min_in_flight) as pool, HashThread(digest) as hasher:
                 yield from hasher.through(self._image(self._read_chunks(pool)))
             self.sha512 = digest.hexdigest()
         except Exception as error:

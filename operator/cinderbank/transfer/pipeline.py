@@ -163,11 +163,11 @@ class Pipeline:
         reserved_bytes += self._read_back.reserved_bytes if self._read_back else 0
         if source is None:
             sources = []
-            most = max_chunks_in_memory(chunk_bytes, reserved_bytes)
+            maximum = max_chunks_in_memory(chunk_bytes, reserved_bytes)
         else:
-            sources = source.lines
-            most = source.most_chunks(reserved_bytes)
-        return ChunkPool([*limiters, *sources], chunk_bytes, self._limits.in_flight, most, sources=sources)
+            sources = source.limiters
+            maximum = source.max_chunks(reserved_bytes)
+        return ChunkPool([*limiters, *sources], chunk_bytes, self._limits.in_flight, maximum, sources=sources)
 
     def _record_failure(self, error: BaseException) -> None:
         with self._lock:
@@ -311,7 +311,7 @@ class Pipeline:
         base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
         with self._compute_slot() as envelope:
             patch = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
-            if not patch or not self._writer.makes_room(base):
+            if not patch or not self._writer.try_add_sessions_of(base):
                 return self._encode_full(envelope, chunk, allocation, digest, group)
         if not self._passes_read_back(base):  # a patch is worth nothing without the objects below it
             with self._compute_slot() as envelope:
@@ -353,7 +353,7 @@ class Pipeline:
         self, same: Sequence[StoredChunk], allocation: int, length: int, group: PackWriter | None, padded: Buffer | None
     ) -> bool:
         """Add one of these stored chunks to the index; returns False when none could be added."""
-        found = next((each for each in same if not each.merges and self._writer.makes_room(each)), None)
+        found = next((each for each in same if not each.merges and self._writer.try_add_sessions_of(each)), None)
         if found is None:
             return False
         found = replace(found, entry=replace(found.entry, allocation=allocation))
@@ -404,27 +404,27 @@ class BackupAttempt:
         source = SourceIdentity(about.volume_id, moment, geometry.size_bytes, geometry.chunk_bytes, *image, hash_key)
         limits = limits or limits_for(geometry.chunk_bytes)
         journal = Journal(
-            store, session, number, source, keys, most_entries=limits.journal_entries, entry_bytes=geometry.entry_bytes
+            store, session, number, source, keys, max_entries=limits.journal_entries, entry_bytes=geometry.entry_bytes
         )
         self._description = about
         self._bank_id = bank.open().bank_id
         self._intent = intent
         ref = AttemptRef(*session, number)
         locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now, keys) if bank.lock else None
-        writing, reuse_store = (locks.writing, locks.lending) if locks else (store, store)
+        writing, reuse_store = (locks.writing, locks.reuse_store) if locks else (store, store)
         self._writer = BackupWriter(writing, session, about.volume_id, number, geometry, keys, journal.note, locks)
         self._journal_reader = JournalReader(reuse_store, session, number, source, geometry, keys)
         bases = () if intent is None else intent.bases
         opened = (open_base(reuse_store, each, about.volume_id, geometry, keys) for each in bases)
         self.base = next(filter(None, opened), None)
         if locks and self.base:
-            locks.borrow_from(self.base.manifest)
+            locks.rely_on(self.base.manifest)
         if bases and self.base is None:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
         self._reporting = ExitStack()
         """Writes the damage that the read-back has not reported yet, when it is closed."""
         self._read_back = self._begin_read_back(bank) if original is None else None
-        self._base_chunks = iter(()) if self.base is None else self.base.lent(self._read_back)
+        self._base_chunks = iter(()) if self.base is None else self.base.reusable(self._read_back)
         self._next_base_index = 0
         """The number of the next chunk that `_base_chunks` yields."""
         self._pipeline = Pipeline(self._writer, meter.add, limits, self._find_stored_chunks, original, self._read_back)

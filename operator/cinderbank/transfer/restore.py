@@ -60,7 +60,7 @@ def open_backup_reader(bank: StoredBank, site: str, backup_id: BackupId) -> Iter
         bank.open()
     with detect_deletion(bank, site, backup_id):
         try:
-            backup = BackupReader.of_seal(bank.store, site, backup_id, committed.result(), bank.keys)
+            backup = BackupReader.of_commit(bank.store, site, backup_id, committed.result(), bank.keys)
         except DataCorrupt:
             backup = bank.open_backup(site, backup_id)  # this reads again, and reports what still fails
         with bank.reporting(backup) as reader:

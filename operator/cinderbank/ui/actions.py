@@ -62,9 +62,9 @@ class ViewRequest(ApiModel):
     """Namespace and id of the only volume to show."""
     only: Literal["protected", "atRisk", "otherSites"] | None = None
     """The count whose volumes to show."""
-    nights: Annotated[int, Field(ge=1, le=100)] = 14
+    days: Annotated[int, Field(ge=1, le=100)] = Field(alias="nights", default=14)
     noon: Annotated[int, Field(ge=0, le=1 << 40)] | None = None
-    """The user's last noon (default: UTC), when the last day of the history began. `nights` counts those days."""
+    """The user's last noon (default: UTC), when the last day of the history began. `days` counts those days."""
 
 
 class BackupToRestore(BackupLocation):
@@ -76,7 +76,7 @@ class RestoreForm(ApiModel):
     backup: BackupToRestore
     credentials: str
     name: str = ""
-    claim: str = ""
+    pvc: str = Field(alias="claim", default="")
     volume_type: str = ""
     zone: str = ""
     salvage: bool = False
@@ -90,7 +90,7 @@ class RestoreForm(ApiModel):
             name=self.name or None,
             volume_type=self.volume_type or None,
             availability_zone=self.zone or None,
-            to_pvc=self.claim or None,
+            to_pvc=self.pvc or None,
         )
         selection: Raw = {"backupID": backup.backup_id, "site": backup.site}
         if self.newest_of:
@@ -137,7 +137,7 @@ class Actions:
         }
         noon = view.noon or (time.time() - DAY_SECONDS / 2) // DAY_SECONDS * DAY_SECONDS + DAY_SECONDS / 2
         if page := pages.get("volumes"):
-            page["rows"] = [row | {"nights": lists.nights(row, noon, view.nights)} for row in page["rows"]]
+            page["rows"] = [row | {"nights": lists.days(row, noon, view.days)} for row in page["rows"]]
         if page := pages.get("backups"):
             page["rows"] = [row | {"proofs": lists.proofs.of(row)} for row in page["rows"]]
         oldest = next(iter(self._banks_by_sync_time(view.volume[0] if view.volume else None)), None)

@@ -132,7 +132,7 @@ class FileBrowser:
                 )
 
             def pieces() -> Generator[bytes]:
-                with self._appliance.lent(source, None) as acquired:
+                with self._appliance.acquire(source, None) as acquired:
                     acquired.mount(system)
                     members = (each for each in acquired.members(real_path, file, top))
                     with closing(members):  # before the next request gets the appliance
@@ -154,7 +154,7 @@ class FileBrowser:
             source = self._visit[1]
             self._appliance.wake(source)
         try:
-            with self._appliance.lent(source, WAIT_SECONDS) as volume:
+            with self._appliance.acquire(source, WAIT_SECONDS) as volume:
                 return work(source, volume)
         except ApplianceNotReady as error:
             return {"waiting": error.reason}

@@ -73,7 +73,7 @@ class Appliance[K, V: RunningAppliance]:
                 self.choose(backup)
 
     @contextmanager
-    def lent(self, backup: K, wait_seconds: float | None) -> Iterator[V]:
+    def acquire(self, backup: K, wait_seconds: float | None) -> Iterator[V]:
         """Yield the backup's appliance for exclusive use. Raises `ApplianceNotReady` after `wait_seconds`, the error of
         a failed start, or SourceGone if this backup is not chosen."""
 

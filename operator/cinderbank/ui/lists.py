@@ -53,7 +53,7 @@ class Lists:
     def volumes(self) -> Mapping[Name, VolumeSummary]:
         return self.overview.records
 
-    def nights(self, row: Row, noon: float, count: int) -> list[Row]:
+    def days(self, row: Row, noon: float, count: int) -> list[Row]:
         """Return the daily history of the volume in `row`: `count` days, the last of which begins at `noon`."""
         volume = self.summaries[row["volumeID"]]
         return daily_history(volume.counted, volume.attempts, self.proofs, noon, count)
@@ -184,7 +184,7 @@ def _run_row(item: CachedObject) -> Row:
         "namespace": item.namespace,
         "name": item.name,
         "volume": item.volume_name or item.volume_id,
-        "claim": item.claim,
+        "claim": item.pvc,
         "phase": item.phase,
         "running": item.phase not in TERMINAL_PHASES,
         "time": item.ended_at or item.created_at,

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 
+from pydantic import Field
+
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -33,7 +35,7 @@ MUTATIONS: Mapping[str, type[Mutation]] = {
 
 
 class _MutationRequest(ApiModel):
-    deed: str
+    mutation: str = Field(alias="deed")
 
 
 class _ConfirmRequest(ApiModel):
@@ -72,7 +74,7 @@ class Mutations:
         return self._plans.start(_ConfirmRequest.read(request, "request").plan)
 
     def _parse_request(self, request: object) -> tuple[Mutation, Cluster]:
-        name = _MutationRequest.read(request, "request").deed
+        name = _MutationRequest.read(request, "request").mutation
         if name not in MUTATIONS:
             raise InvalidSpec(f"request.deed is {short_repr(name)}; there are: {', '.join(MUTATIONS)}")
         mutation = MUTATIONS[name].read(request, "request")

@@ -55,14 +55,14 @@ class Retry(_ObjectMutation):
         if self.kind == VOLUME_RESTORE:
             status = VolumeRestore(raw).status
             lines |= {"Data as of": status.snapshot_taken_at, "Cloud": status.cloud}
-        if repeats.claims:
-            RestoreHistory(cluster.all(VOLUME_RESTORE)).require_free(repeats.claims, None)
-            pods = lookup.find_pods_using(cluster, repeats.claims)
+        if repeats.pvcs:
+            RestoreHistory(cluster.all(VOLUME_RESTORE)).require_free(repeats.pvcs, None)
+            pods = lookup.find_pods_using(cluster, repeats.pvcs)
             lines["Pods that restart"] = format_names([each.name for each in pods]) or "none"
 
         def start() -> Raw:
-            if repeats.claims:
-                require_still_free(cluster, repeats.claims, bodies[0])
+            if repeats.pvcs:
+                require_still_free(cluster, repeats.pvcs, bodies[0])
             return created_response([create_once(cluster, each) for each in bodies])
 
         return MutationPlan(
@@ -85,7 +85,7 @@ class Cancel(_ObjectMutation):
             _raise_if_too_late(present, cancellation.cancel(cluster, present))
             return done_response(f"{title(raw)} is being canceled.")
 
-        is_rollback = self.kind == VOLUME_RESTORE and PvcRestore(raw).is_swap
+        is_rollback = self.kind == VOLUME_RESTORE and PvcRestore(raw).is_rollback
         warnings = (
             ["This stops its whole set. Unless a Pod has started on a new volume, the PVCs keep their old ones."]
             if is_rollback
@@ -98,7 +98,7 @@ class Cancel(_ObjectMutation):
 def _raise_if_too_late(raw: Raw, reason: CancelRefusal | None) -> None:
     if reason is CancelRefusal.ENDED:
         raise InvalidSpec(f"{title(raw)} has finished, so it cannot be canceled any more")
-    if reason is CancelRefusal.SWAPPING:
+    if reason is CancelRefusal.ROLLING_BACK:
         raise InvalidSpec(
             f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. To undo it afterwards, run"
             f" `cinderbank rollback --undo {title(raw)} -n {raw['metadata']['namespace']}`"

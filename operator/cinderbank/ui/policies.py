@@ -21,7 +21,7 @@ from cinderbank.model import ObjectName
 from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
 from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention, has_schedule
-from cinderbank.policy.volume_selection import POLICY_LABEL, ChildState
+from cinderbank.policy.volume_selection import POLICY_LABEL, PolicyBackupState
 from cinderbank.time_format import format_time
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, done_response
@@ -153,7 +153,7 @@ class Edit(_PolicyMutation):
         needed = kept_by_clusters(_cluster_rules(cluster, parsed, now), children, lineages)
         needed |= backups_in_kept_groups(rules, children, zone, lineages)
         verdicts = evaluate_retention(rules, children, zone, needed=needed)
-        good = [each for each in verdicts if each.child.state is ChildState.GOOD]
+        good = [each for each in verdicts if each.child.state is PolicyBackupState.GOOD]
         if deleted := sum(not each.kept or RetentionReason.DELETES_LIMITED in each.why for each in good):
             yield f"About {deleted} of the {len(good)} backups of this policy will be deleted from the bank."
 

@@ -27,19 +27,19 @@ from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.extra_server import EXTRA
-from tests.environment import s3 as rig_s3
-from tests.environment.rig import Rig, RigIsDown
+from tests.environment import s3 as env_s3
+from tests.environment.real_environment import EnvironmentIsDown, RealEnvironment
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
 from tests.fixtures.required import missing
 
 DIRECTORY = "directory"
-RIG_ENV = Path(__file__).parents[3] / ".rig" / "env"
-SERVERS = (EXTRA.kind,) if EXTRA else rig_s3.CHOICES
+ENV_FILE = Path(__file__).parents[3] / ".rig" / "env"
+SERVERS = (EXTRA.kind,) if EXTRA else env_s3.CHOICES
 STORES = ("memory", DIRECTORY, *SERVERS)
 MAIN_SERVER = SERVERS[0]
 """For tests that need only one S3 server."""
-CONDITIONAL_PUT = MAIN_SERVER != rig_s3.SWIFT
+CONDITIONAL_PUT = MAIN_SERVER != env_s3.SWIFT
 """Whether the stores of this run support `If-None-Match`."""
 
 
@@ -61,72 +61,72 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _uses_extra(item: pytest.Item) -> bool:
-    if item.path.name == "test_transfer.py" and not RIG_ENV.exists():
+    if item.path.name == "test_transfer.py" and not ENV_FILE.exists():
         return False
     if item.name.startswith("test_one_winner_among_many_creators") and not CONDITIONAL_PUT:
         return False
     values = item.callspec.params.values() if hasattr(item, "callspec") else ()
     words = [word for value in values for word in (value if isinstance(value, tuple) else (value,))]
-    return {kind for kind in (*rig_s3.CHOICES, *SERVERS) if kind in words} == set(SERVERS)
+    return {kind for kind in (*env_s3.CHOICES, *SERVERS) if kind in words} == set(SERVERS)
 
 
-def rig_environment() -> dict[str, str]:
+def env_variables() -> dict[str, str]:
     """What the rig tells of itself; without one the test is skipped, or fails where none may be."""
-    if not RIG_ENV.exists():
+    if not ENV_FILE.exists():
         missing("no rig is up: python3 -m tests.environment up")
-    rows = (line.partition("=") for line in RIG_ENV.read_text().splitlines() if "=" in line)
+    rows = (line.partition("=") for line in ENV_FILE.read_text().splitlines() if "=" in line)
     return {name: value for name, _, value in rows if not name.startswith("#")}
 
 
 @cache
-def _ready(server: str) -> rig_s3.Store | str:
+def _ready(server: str) -> env_s3.Store | str:
     """The server, started if need be; else why it is not there. Asked for once in a session."""
     if EXTRA and server == EXTRA.kind:
         found = EXTRA.store()
         found.make_bucket(found.bucket)
         return found
     try:
-        rig = Rig.open()
-    except RigIsDown as error:
+        test_env = RealEnvironment.open()
+    except EnvironmentIsDown as error:
         return str(error)
     # A cluster is too much to start on demand: it comes with the OpenStack part.
-    if server == rig_s3.RADOSGW and not rig.supervisor.is_running("ceph-mon"):
+    if server == env_s3.RADOSGW and not test_env.supervisor.is_running("ceph-mon"):
         return "radosgw needs the rig's part ceph"
-    return rig_s3.ready_store(rig, server)
+    return env_s3.ready_store(test_env, server)
 
 
 @pytest.fixture(params=variants(SERVERS, in_ci=[MAIN_SERVER]))
-def s3_server(request: pytest.FixtureRequest) -> rig_s3.Store:
+def s3_server(request: pytest.FixtureRequest) -> env_s3.Store:
     """Each S3 server of the rig; a module that needs one only says which by a fixture of its own."""
     return ready(request.param)
 
 
-def ready(server: str) -> rig_s3.Store:
+def ready(server: str) -> env_s3.Store:
     found = _ready(server)
     if isinstance(found, str):
         missing(found)
     return found
 
 
-def credentials_of(server: rig_s3.Store) -> S3Credentials:
+def credentials_of(server: env_s3.Store) -> S3Credentials:
     return S3Credentials(server.keys.access_key, server.keys.secret_key)
 
 
-def location_of(server: rig_s3.Store) -> S3Location:
+def location_of(server: env_s3.Store) -> S3Location:
     """A prefix of its own for each test."""
     prefix = f"test/{uuid.uuid4()}"
     # This Swift has one replica, which is never behind. tests/contract/swift has three, and the default setting.
-    consistency = ListingConsistency.STRONG if server.server == rig_s3.SWIFT else None
+    consistency = ListingConsistency.STRONG if server.server == env_s3.SWIFT else None
     return S3Location(server.endpoint, server.bucket, prefix, server.region, "path", listing_consistency=consistency)
 
 
 @pytest.fixture
-def s3_credentials(s3_server: rig_s3.Store) -> S3Credentials:
+def s3_credentials(s3_server: env_s3.Store) -> S3Credentials:
     return credentials_of(s3_server)
 
 
 @pytest.fixture
-def s3_location(s3_server: rig_s3.Store) -> S3Location:
+def s3_location(s3_server: env_s3.Store) -> S3Location:
     return location_of(s3_server)
 
 

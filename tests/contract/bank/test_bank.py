@@ -36,8 +36,8 @@ def test_the_life_of_a_backup(store: ObjectStore) -> None:
     write_chunks(store, CONTENT, bank_id=bank.open().bank_id)
     assert vars_of(bank.observe(SITE, BACKUP)) == (True, True, False, False)
     assert bank.find(BACKUP) is None
-    digest = bank.seal(SITE, BACKUP, VOLUME)
-    assert bank.seal(SITE, BACKUP, VOLUME) == digest
+    digest = bank.commit(SITE, BACKUP, VOLUME)
+    assert bank.commit(SITE, BACKUP, VOLUME) == digest
     facts = bank.observe(SITE, BACKUP)
     assert vars_of(facts) == (False, True, True, False)
     assert (facts.manifest_digest, facts.size_bytes) == (digest, len(CONTENT))
@@ -55,7 +55,7 @@ def test_the_life_of_a_backup(store: ObjectStore) -> None:
 
 
 def vars_of(facts: object) -> tuple[bool, bool, bool, bool]:
-    return facts.intent, facts.manifest, facts.sealed, facts.has_tombstone  # type: ignore[attr-defined]
+    return facts.intent, facts.manifest, facts.committed, facts.has_tombstone  # type: ignore[attr-defined]
 
 
 def test_discarding(store: ObjectStore) -> None:
@@ -64,7 +64,7 @@ def test_discarding(store: ObjectStore) -> None:
     write_chunks(store, CONTENT, bank_id=bank.open().bank_id)
     assert bank.discard(SITE, BACKUP)
     with pytest.raises(SourceGone):
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
     left = {row.key for row in store.list_keys("")}
     assert left == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
 

@@ -82,7 +82,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runner]:
     [nightly((), ()), ((), (KEK,)), nightly((KEK,), ())],
     ids=["plain", "plain-encrypted", "encrypted-plain"],
 )
-def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
+def test_a_copy_and_the_next_one_are_intact_without_the_first_bank(
     near: Place, far: Place, runner: Runner,
     source_keks: tuple[KeyEncryptionKey, ...], target_keks: tuple[KeyEncryptionKey, ...],
 ) -> None:  # fmt: skip

@@ -29,7 +29,7 @@ from tests.environment import apt, conda, paths
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.fakes.system_calls import die_before, forked
-from tests.fixtures.required import missing, required_rig
+from tests.fixtures.required import missing, required_test_env
 
 CONTENT = sample("rtzr" * 5, tail=100)
 MIB = 1 << 20
@@ -65,7 +65,7 @@ def mount(tmp_path):
             (point := tmp_path / name).mkdir()
             packages = {"ext4": ["e2fsprogs"], "exfat-fuse": ["exfat-fuse", "exfatprogs"]}.get(kind, [])
             if apt.missing(packages):
-                apt.ensure(required_rig(), packages)
+                apt.ensure(required_test_env(), packages)
             if kind == "tmpfs":
                 shell("mount", "-t", kind, "-o", "size=32m", kind, point)
             else:

@@ -46,7 +46,7 @@ def test_the_store_says_when(store: ObjectStore) -> None:
 
 
 @pytest.mark.parametrize("store", variants(STORES, in_ci=["memory"]), indirect=True)
-def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
+def test_a_gc_frees_what_no_backup_needs(store: ObjectStore) -> None:
     back_up(store, CONTENT)
     bank_on(store).open_session(SITE, OTHER_BACKUP, VOLUME)
     dead = [layout.chunk(SITE, OTHER_BACKUP, 1, index) for index in range(1010)]

@@ -30,15 +30,15 @@ from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready, variants
 from tests.contract.bank.extra_server import EXTRA
-from tests.environment import s3 as rig_s3
+from tests.environment import s3 as env_s3
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
 from tests.fixtures.locked_bucket import PREFIX, LockedBucket, aged_bank
 
-SERVERS = (rig_s3.MINIO, rig_s3.RADOSGW)
+SERVERS = (env_s3.MINIO, env_s3.RADOSGW)
 HOUR = timedelta(hours=1)
-RADOSGW_RELEASE = int(EXTRA.version.partition(".")[0]) if EXTRA and EXTRA.kind == rig_s3.RADOSGW else 16
+RADOSGW_RELEASE = int(EXTRA.version.partition(".")[0]) if EXTRA and EXTRA.kind == env_s3.RADOSGW else 16
 
 
 def now():
@@ -51,7 +51,7 @@ def next_second():
         time.sleep(1)
 
 
-@pytest.fixture(params=variants(SERVERS, in_ci=[rig_s3.MINIO]))
+@pytest.fixture(params=variants(SERVERS, in_ci=[env_s3.MINIO]))
 def server(request):
     return ready(request.param)
 
@@ -59,7 +59,7 @@ def server(request):
 @pytest.mark.parametrize("name", SERVERS)
 @pytest.mark.parametrize("is_real", [True, False], ids=["real", "memory"])
 def test_versions_and_locks(name, is_real):
-    moves_times = name == rig_s3.RADOSGW
+    moves_times = name == env_s3.RADOSGW
     bucket = LockedBucket(ready(name)) if is_real else None
     store = bucket.store() if bucket else VersionedMemoryStore(moves_times=moves_times, lists_late=True)
     short, long = (LockRetention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
@@ -113,7 +113,7 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
     assert [view.get(key, 200) for key in keys[330:]] == [key.encode() for key in keys[330:]]
 
 
-@pytest.mark.parametrize(("name", "is_encrypted"), [(rig_s3.MINIO, True), nightly(rig_s3.RADOSGW, False)])
+@pytest.mark.parametrize(("name", "is_encrypted"), [(env_s3.MINIO, True), nightly(env_s3.RADOSGW, False)])
 def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatch, capsys):
     bucket, keys, site, young = aged_bank(ready(name), chunks=6, old=2, young=2, is_encrypted=is_encrypted, seconds=5)
     (tmp_path / "key").write_bytes(encode_kek(KEK))
@@ -149,7 +149,7 @@ def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatc
         run(reader, "check", each, "--level", "full", at=at)
 
 
-def test_what_the_printed_rights_refuse(server):
+def test_what_the_printed_permissions_refuse(server):
     bucket = LockedBucket(server)
     keys, own = bucket.keys(), layout.probe(SITE, str(uuid.uuid4()))
     store, client = bucket.store(keys), bucket.client(keys)
@@ -168,7 +168,7 @@ def test_what_the_printed_rights_refuse(server):
     ):
         with pytest.raises(S3Error, match="AccessDenied"):
             change()
-    if server.server == rig_s3.MINIO:  # radosgw 16.2 ignores the condition
+    if server.server == env_s3.MINIO:  # radosgw 16.2 ignores the condition
         assert not store.retain(next(store.list_versions(own)), LockRetention(LockMode.COMPLIANCE, now() + 100 * DAY))
 
 
@@ -200,27 +200,27 @@ def test_whether_keys_can_destroy_a_backup(server):
         assert list(bucket.store().list_versions("")) == before
         return " ".join(f"{each.level}: {each.text}" for each in found)
 
-    least, governance = bucket.keys(), LockSetting(LockMode.GOVERNANCE, 30)
-    safe = said(least, LOCK)
+    minimum, governance = bucket.keys(), LockSetting(LockMode.GOVERNANCE, 30)
+    safe = said(minimum, LOCK)
     assert safe.startswith("ok:") and "cannot destroy" in safe and " 30 days" in safe
     assert not any(each in safe for each in ("can destroy", "note:", "warning:", "problem:"))
-    assert said(least, governance).startswith("note:")
+    assert said(minimum, governance).startswith("note:")
     assert "can destroy all others" in said(None, LOCK)
     assert said(None, governance).startswith("warning:")
     exposed = said(None, None)
     assert "can destroy every" in exposed and "may delete versions" in exposed
     bucket.owner.set_object_lock_config(bucket.name, ObjectLockConfig("GOVERNANCE", 3, "Days"))
-    assert "retention of 3 days" in said(least, None).partition("warning:")[2]
+    assert "retention of 3 days" in said(minimum, None).partition("warning:")[2]
 
 
 @pytest.mark.nightly
 def test_whether_keys_can_end_a_lock_in_governance_mode(server):
     bucket = LockedBucket(server)
-    for keys, can in ((None, True), (bucket.keys(), server.server == rig_s3.MINIO)):
+    for keys, can in ((None, True), (bucket.keys(), server.server == env_s3.MINIO)):
         bank = bank_on(store := bucket.store(keys), lock=LockSetting(LockMode.GOVERNANCE, 30), now=now)
         [found] = exposure_findings(probe_exposure(bank, store, writes=True), "it")
         assert (found.level, "can remove the lock" in found.text) == ("warning" if can else "ok", can)
-        store.put_locked(key := layout.probe(SITE, str(uuid.uuid4())), b"x", lock := LOCK.least(now()))
+        store.put_locked(key := layout.probe(SITE, str(uuid.uuid4())), b"x", lock := LOCK.minimum(now()))
         for mode in LockMode:
             assert not store.retain(next(store.list_versions(key)), LockRetention(mode, now() + HOUR), bypasses=True)
         assert store.retention(key) == lock
@@ -228,7 +228,7 @@ def test_whether_keys_can_end_a_lock_in_governance_mode(server):
 
 @pytest.mark.nightly
 def test_more_days_than_the_policy_allows_fail_and_store_no_chunk_twice():
-    bucket = LockedBucket(ready(rig_s3.MINIO))
+    bucket = LockedBucket(ready(env_s3.MINIO))
     site = LockedSite(bucket.store(bucket.keys()), now=now)
     site.back_up()
     site.options["lock"] = LockSetting(LockMode.COMPLIANCE, 60)
@@ -308,7 +308,7 @@ def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new
     for key in redundancy.both_keys(*redundancy.list_names(store, layout.KEYS)):
         store.put(key, b"?")
     with pytest.raises(CinderbankError, match="overwritten or deleted"):
-        operator.seal(SITE, made, site.volume_id)
+        operator.commit(SITE, made, site.volume_id)
 
 
 def test_a_bucket_without_object_lock_is_refused(s3_store):
@@ -319,25 +319,25 @@ def test_a_bucket_without_object_lock_is_refused(s3_store):
 
 
 @pytest.mark.nightly
-def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):
+def test_permissions_without_locks_are_refused_for_a_bank_with_lock(server):
     bucket = LockedBucket(server)
     store = bucket.store(bucket.keys(lock=None))
     found = validate(bank_on(store), 4096).capabilities
-    assert (found.fit, found.conditional_put) == (True, server.server == rig_s3.MINIO)
+    assert (found.fit, found.conditional_put) == (True, server.server == env_s3.MINIO)
     with pytest.raises(CinderbankError, match="bank policy") as refused:
         validate(bank_on(store, lock=LOCK, now=now), 4096)
     assert refused.value.reason == "BankCannotLock"
 
 
-@pytest.mark.parametrize("rights", [LOCK, None], ids=["may lock", "may not lock"])
+@pytest.mark.parametrize("permissions", [LOCK, None], ids=["may lock", "may not lock"])
 @pytest.mark.nightly
-def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
+def test_a_key_is_replaced_without_the_setting(server, permissions, caplog):
     bucket, new = LockedBucket(server), KeyEncryptionKey(bytes(32))
     site = LockedSite(bucket.store(), now=now, is_encrypted=True)
     made = site.back_up()
-    rotate_kek(bank_on(bucket.store(bucket.keys(lock=rights)), keks=[KEK], now=now).keys, KEK.id, new)
+    rotate_kek(bank_on(bucket.store(bucket.keys(lock=permissions)), keks=[KEK], now=now).keys, KEK.id, new)
     assert site.read(made, keks=[new]) == site.content
-    is_refused = rights is None and server.server == rig_s3.MINIO  # radosgw 16.2 lets each PUT bring a lock
+    is_refused = permissions is None and server.server == env_s3.MINIO  # radosgw 16.2 lets each PUT bring a lock
     assert ("cinderbank bank lock" in caplog.text) == is_refused
     if is_refused:
         reader = BackupReader.open(site.store, SITE, made, keys := site.bank(keks=[new]).keys)
@@ -350,14 +350,14 @@ def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
 
 @pytest.mark.parametrize("mode", LockMode)
 @pytest.mark.nightly
-def test_the_seal_locks_a_key_that_came_after_the_transfer_and_shortens_no_lock(server, mode):
+def test_the_commit_record_locks_a_key_that_came_after_the_transfer_and_shortens_no_lock(server, mode):
     bucket, new, lock = LockedBucket(server), KeyEncryptionKey(bytes(32)), replace(LOCK, mode=mode)
     site = LockedSite(bucket.store(bucket.keys(lock=lock)), now=now, is_encrypted=True, lock=lock)
     site.transfer(made := site.new_id())
     before = site.store.retention(layout.BANK)
     rotate_kek(bank_on(bucket.store(bucket.keys(lock=None)), keks=[KEK], now=now).keys, KEK.id, new)
     site.options["keks"] = [new]
-    claimed = site.claim(site.seal(made)).retention
+    claimed = site.pvc(site.commit(made)).retention
     assert all(site.store.retention(key).covers(claimed) for key in site.needs(made))
     assert site.store.retention(layout.BANK) == before
 
@@ -373,7 +373,7 @@ def test_a_key_is_replaced_in_a_bucket_with_versions_and_without_object_lock(ser
 
 
 def test_the_storage_class_is_that_of_chunks_only():
-    server = ready(rig_s3.MINIO)
+    server = ready(env_s3.MINIO)
     location = location_of(server)
     with emptied(location, credentials_of(server)) as plain:
         back_up(
@@ -388,7 +388,7 @@ def test_the_storage_class_is_that_of_chunks_only():
     "writing", [PutOptions(storage_class="NO_SUCH_CLASS"), PutOptions("AES256"), PutOptions("aws:kms", "key")]
 )
 def test_a_store_that_cannot_write_as_asked_is_refused(writing):
-    server = ready(rig_s3.MINIO)
+    server = ready(env_s3.MINIO)
     location = replace(location_of(server), writing=writing)
     with emptied(location, credentials_of(server)) as store, pytest.raises(CinderbankError) as refused:
         validate(bank_on(store))

@@ -10,7 +10,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready
-from tests.environment import s3 as rig_s3
+from tests.environment import s3 as env_s3
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
 
 CONTENT = sample("trz", tail=10)
@@ -19,14 +19,14 @@ CONTENT = sample("trz", tail=10)
 @pytest.mark.parametrize("allowed", [(), nightly(("s3:PutObject",))])
 def test_keys_that_can_not_write(allowed: tuple[str, ...]) -> None:
     """Nothing of ours may write; or may put, and not delete."""
-    server = ready(rig_s3.MINIO)
+    server = ready(env_s3.MINIO)
     location = location_of(server)
     bucket = f"arn:aws:s3:::{server.bucket}"
     statements = [
         {"Effect": "Allow", "Action": ["s3:ListBucket"], "Resource": [bucket]},
         {"Effect": "Allow", "Action": ["s3:GetObject", *allowed], "Resource": [f"{bucket}/{location.prefix}/*"]},
     ]
-    keys = rig_s3.restricted_keys(server, {"Version": "2012-10-17", "Statement": statements})
+    keys = env_s3.restricted_keys(server, {"Version": "2012-10-17", "Statement": statements})
     with emptied(location, credentials_of(server)) as store:
         bank_id = back_up(store, CONTENT).open().bank_id
         found = S3Store(location, S3Credentials(keys.access_key, keys.secret_key))

@@ -20,8 +20,8 @@ from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.contract.bank.conftest import location_of, ready
-from tests.environment import s3 as rig_s3
-from tests.environment.rig import Rig
+from tests.environment import s3 as env_s3
+from tests.environment.real_environment import RealEnvironment
 from tests.fakes.s3_server import Answer, serving
 from tests.fixtures.cloud import until
 
@@ -32,7 +32,7 @@ ROLE = (
 
 
 def test_a_session_token_is_signed_and_a_refused_one_is_replaced():
-    server = ready(rig_s3.MINIO)
+    server = ready(env_s3.MINIO)
     found = AssumeRoleProvider(
         sts_endpoint=server.endpoint, access_key=server.keys.access_key, secret_key=server.keys.secret_key
     ).retrieve()
@@ -61,15 +61,15 @@ class Issuer:
         return Answer(200, json.dumps({"issuer": self.url, "jwks_uri": f"{self.url}/keys", "keys": [key]}).encode())
 
     def token(self, audience):
-        claims = {"iss": self.url, "sub": "operator", "aud": audience, "exp": int(time.time()) + 3600}
-        text = ".".join(encoded(json.dumps(each).encode()) for each in ({"alg": "RS256", "kid": "one"}, claims))
+        pvcs = {"iss": self.url, "sub": "operator", "aud": audience, "exp": int(time.time()) + 3600}
+        text = ".".join(encoded(json.dumps(each).encode()) for each in ({"alg": "RS256", "kid": "one"}, pvcs))
         return f"{text}.{encoded(self.key.sign(text.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
 
 
 @pytest.fixture
 def trusting(tmp_path):
     """A MinIO of its own, and the issuer that it trusts."""
-    keys = ready(rig_s3.MINIO).keys
+    keys = ready(env_s3.MINIO).keys
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
     with serving() as provider:
@@ -84,10 +84,17 @@ def trusting(tmp_path):
             "MINIO_IDENTITY_OPENID_CLIENT_ID": AUDIENCE,
             "MINIO_IDENTITY_OPENID_ROLE_POLICY": "readwrite",
         }
-        command = [Rig.open().state / "bin/minio", "server", "--quiet", "--address", address, tmp_path / "data"]
+        command = [
+            RealEnvironment.open().state / "bin/minio",
+            "server",
+            "--quiet",
+            "--address",
+            address,
+            tmp_path / "data",
+        ]
         with subprocess.Popen(command, env=environment) as process:
             try:
-                server = rig_s3.Store(rig_s3.MINIO, f"http://{address}")
+                server = env_s3.Store(env_s3.MINIO, f"http://{address}")
                 server.make_bucket(server.bucket)
                 yield server, issuer
             finally:

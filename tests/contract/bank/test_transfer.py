@@ -15,7 +15,7 @@ from cinderbank.facts import ImageId, JobFailed, JobRunning, TransferFacts, Tran
 from cinderbank.jobs.job import TRANSFER, JobAccess, JobCloud
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import RestoreTransfer, Transfer
-from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, RIG_ENV, Place, place, rig_environment
+from tests.contract.bank.conftest import DIRECTORY, ENV_FILE, MAIN_SERVER, Place, env_variables, place
 from tests.contract.openstack.site import connected
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, content_hash_of
 from tests.fakes.disk_images import qcow2_with, vdi_with
@@ -35,7 +35,7 @@ def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
 
 @pytest.fixture(scope="module")
 def connection() -> Iterator[Any]:
-    clouds = Path(rig_environment().get("OS_CLIENT_CONFIG_FILE", RIG_ENV))
+    clouds = Path(env_variables().get("OS_CLIENT_CONFIG_FILE", ENV_FILE))
     if not clouds.exists() or CLOUD not in json.loads(clouds.read_text())["clouds"]:
         pytest.skip("the rig that is up has no cloud 'a'")
     connection = connected(clouds, CLOUD)
@@ -64,7 +64,7 @@ def runner(
     import cinderbank
 
     monkeypatch.setenv("PYTHONPATH", str(Path(cinderbank.__file__).parents[1]))
-    clouds = Path(rig_environment()["OS_CLIENT_CONFIG_FILE"]).read_bytes()
+    clouds = Path(env_variables()["OS_CLIENT_CONFIG_FILE"]).read_bytes()
     access = JobAccess(there.access(), JobCloud(CLOUD, clouds))
     runner = Runner(tmp_path / "transfers", access)
     yield runner
@@ -116,7 +116,7 @@ def test_there_and_back(
     assert facts.content_hash == content_hash_of(CONTENT, 4 * MIB)
     assert facts.progress.bytes_processed == len(CONTENT)
     assert facts.progress.bytes_zero >= 12 * MIB
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     target = image(None, restored_as)
     restored = runner.run(RestoreTransfer(SITE, BACKUP, 1, target, len(CONTENT)))
     assert isinstance(restored, TransferSucceeded), restored
@@ -138,7 +138,7 @@ def test_a_corrupt_chunk_leaves_the_image_queued(connection: Any, runner: Runner
     bank = StoredBank(there.store, SITE)
     bank.open_session(SITE, BACKUP, VOLUME)
     assert isinstance(runner.run(of_image(image(CONTENT))), TransferSucceeded)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     key = next(row.key for row in there.store.list_keys(f"sites/{SITE}/chunks/"))
     body = bytearray(there.store.get(key, 8 * MIB) or b"")
     body[1000] ^= 1

@@ -56,7 +56,7 @@ class CephBackups:
         return self.last
 
     def commit(self) -> None:
-        self.bank.seal(SITE, self.last.backup_id, self.last.source.id)
+        self.bank.commit(SITE, self.last.backup_id, self.last.source.id)
 
     def finish(self, transfer: BackupTransfer, meanwhile: Hook = lambda: None) -> TransferProgress:
         meter = _meter(transfer.size_bytes, meanwhile)

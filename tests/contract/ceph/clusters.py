@@ -6,7 +6,7 @@ import shutil
 from tests.environment.ceph_cluster import OSDS, CephCluster
 from tests.environment.openstack import ceph
 from tests.environment.paths import CLONE
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 
 VARIABLE = "CINDERBANK_CEPH"
 RELEASE = os.environ.get(VARIABLE, "")
@@ -22,24 +22,24 @@ def data_pool(volumes_pool: str) -> str:
 class SharedCeph:
     """Has one OSD."""
 
-    def __init__(self, rig: Rig) -> None:
-        self._rig = rig
-        conf = ceph.settings(rig)
+    def __init__(self, test_env: RealEnvironment) -> None:
+        self._test_env = test_env
+        conf = ceph.settings(test_env)
         self.admin_command = ["env", f"CEPH_CONF={conf}", "/usr/bin/python3", "-I", str(ADMIN), str(conf)]
 
     def create_key(self, *words: object) -> None:
         """Runs `ceph WORDS`."""
-        ceph.ceph(self._rig, *words)
+        ceph.ceph(self._test_env, *words)
 
     def client_files(self, site: str) -> dict[str, str]:
-        return ceph.client_files(self._rig, site)
+        return ceph.client_files(self._test_env, site)
 
     def kill_osds(self, only: int | None = None) -> None:
-        self._rig.supervisor.kill("ceph-osd")
+        self._test_env.supervisor.kill("ceph-osd")
 
     def start_osds(self) -> None:
-        self._rig.supervisor.start("ceph-osd")
-        self._rig.supervisor.wait_ready("ceph-osd")
+        self._test_env.supervisor.start("ceph-osd")
+        self._test_env.supervisor.wait_ready("ceph-osd")
 
 
 class OwnCeph:

@@ -10,7 +10,7 @@ from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.clusters import RELEASE, Ceph, OwnCeph, SharedCeph
 from tests.contract.ceph.images import Pools, own_pools
 from tests.environment import ceph_cluster
-from tests.fixtures.required import missing, required_rig
+from tests.fixtures.required import missing, required_test_env
 
 collect_ignore = [] if RELEASE else ["test_release.py"]
 
@@ -21,10 +21,10 @@ def ceph() -> Iterator[Ceph]:
         with ceph_cluster.running(RELEASE) as cluster:
             yield OwnCeph(cluster)
         return
-    rig = required_rig()
-    if not rig.supervisor.is_running("ceph-osd"):
+    test_env = required_test_env()
+    if not test_env.supervisor.is_running("ceph-osd"):
         missing("Ceph is not up: python3 -m tests.environment up --only ceph")
-    yield SharedCeph(rig)
+    yield SharedCeph(test_env)
 
 
 @pytest.fixture(scope="module")

@@ -58,7 +58,7 @@ def test_the_printed_commands_create_keys_that_pass_and_read_a_clone(doctor, poo
         assert bytes(image.read(0, 4)) == b"boot"
 
 
-def test_swapped_keys_are_found(doctor, pools):
+def test_exchanged_keys_are_found(doctor, pools):
     save("read", pools.writer)
     save("write", pools.reader)
     said = doctor(code=1)

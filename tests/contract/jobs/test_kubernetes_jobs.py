@@ -26,8 +26,8 @@ from tests.fakes.s3_server import serving
 from tests.fakes.sts import Expiring
 from tests.fixtures.cloud import until
 from tests.fixtures.operator_process import ROOT
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices, RealSite
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
 from tests.fixtures.stand_in_node import StandInNode
 from tests.unit.jobs.test_credential_renewal import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
@@ -57,7 +57,7 @@ from tests.unit.jobs.test_processes import (  # noqa: F401
 
 @pytest.fixture(scope="module")
 def site() -> RealSite:
-    found = RealServices(required_rig()).site("a")
+    found = RealSites(required_test_env()).site("a")
     found.install()
     return found
 

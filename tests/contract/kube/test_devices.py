@@ -20,8 +20,8 @@ from tests.fakes.context import FakeContext
 from tests.fakes.devices import FakeDevices
 from tests.fakes.faults import Faults
 from tests.fixtures.cloud import until
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSites
 
 SECONDS = 240
 FINALIZER = "external-attacher/cinder-csi-openstack-org"
@@ -42,8 +42,8 @@ def fake():
 
 @pytest.fixture
 def real(monkeypatch):
-    rig, uid = required_rig(), str(uuid4())
-    site = RealServices(rig).site("a")
+    test_env, uid = required_test_env(), str(uuid4())
+    site = RealSites(test_env).site("a")
     home = site.namespace(f"devices-{uid[:8]}")
     home.create()
     monkeypatch.setenv("KUBECONFIG", str(site.cluster.kubeconfig))
@@ -71,7 +71,7 @@ def real(monkeypatch):
         finally:
             home.run("patch", "pv", name, "--patch", json.dumps({"metadata": {"finalizers": None}}))
 
-    has_driver = all(rig.supervisor.is_running(each.name) for each in nodes.services(rig))
+    has_driver = all(test_env.supervisor.is_running(each.name) for each in nodes.services(test_env))
     devices = KubeDevices(context, Key("VolumeBackup", home.name, "db", uid), cloud, None)
     yield devices, by_attacher if has_driver else by_finalizer
     devices.delete()

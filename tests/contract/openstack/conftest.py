@@ -11,7 +11,7 @@ from tests.contract.openstack.site import CloudProject, FakeSite, RealSite
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def clouds_of_the_rig() -> Path:
+def clouds_of_the_test_env() -> Path:
     """The rig's clouds.yaml; the test is skipped, with the way out, when no rig is up."""
     named = os.environ.get("OS_CLIENT_CONFIG_FILE")
     path = Path(named) if named else ROOT / ".rig" / "clouds.yaml"
@@ -22,7 +22,7 @@ def clouds_of_the_rig() -> Path:
 
 @pytest.fixture(scope="session")
 def clouds_yaml() -> Path:
-    return clouds_of_the_rig()
+    return clouds_of_the_test_env()
 
 
 @pytest.fixture(scope="session")

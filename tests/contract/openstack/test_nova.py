@@ -14,7 +14,7 @@ from tests.environment.openstack.root_disks import Snapshot
 from tests.environment.up import up
 from tests.fakes.nova import FakeNova
 from tests.fixtures.guest import COPYING, booted
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 ACTIONS = {
     "SHUTOFF": "os-stop",
@@ -85,7 +85,7 @@ class RealServer(ImageServer):
 
 @pytest.fixture(scope="module")
 def with_nova(real_site):
-    return RealServices(up(only=("nova",))).site("a")
+    return RealSites(up(only=("nova",))).site("a")
 
 
 @pytest.fixture(params=["fake", pytest.param("real", marks=pytest.mark.nightly)])

@@ -9,7 +9,7 @@ from cinderbank.errors import OverQuota
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage, free_amounts
 from tests.contract.openstack.site import FakeSite, RealSite, connected
 from tests.environment.openstack.seed import write_clouds
-from tests.fixtures.required import required_rig
+from tests.fixtures.required import required_test_env
 
 
 @pytest.fixture(scope="module", params=["fake", "real"])
@@ -19,7 +19,7 @@ def site(request, tmp_path_factory):
         yield FakeSite()
         return
     clouds = tmp_path_factory.mktemp("quota") / "clouds.yaml"
-    write_clouds(required_rig().sites, clouds, f"quota-{uuid4().hex[:8]}")
+    write_clouds(required_test_env().sites, clouds, f"quota-{uuid4().hex[:8]}")
     with closing(RealSite(clouds, "a")) as real:
         yield real
 

@@ -20,7 +20,7 @@ from tests.fakes.server_sets import set_of
 from tests.fakes.small_cloud import RestoringCloud
 from tests.fixtures.cloud import until
 from tests.fixtures.networks import Networks
-from tests.fixtures.site import RealServices
+from tests.fixtures.site import RealSites
 
 VIRTUAL_IPS = [{"ip_address": "192.0.2.200"}]
 
@@ -92,7 +92,7 @@ def fake_project():
 
 @pytest.fixture(scope="module")
 def with_neutron(clouds_yaml):
-    return RealServices(up(only=("networks",)))
+    return RealSites(up(only=("networks",)))
 
 
 @pytest.fixture

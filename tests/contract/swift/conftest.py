@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.bank.conftest import RIG_ENV
+from tests.contract.bank.conftest import ENV_FILE
 from tests.contract.bank.extra_server import EXTRA
 from tests.environment import paths, swift, swift_tree
 from tests.environment.s3 import SWIFT, Store
@@ -17,7 +17,7 @@ from tests.environment.s3 import SWIFT, Store
 VERSION = ".".join(EXTRA.version.split(".")[:2]) if EXTRA and EXTRA.kind == SWIFT else swift_tree.NEWEST
 PREFIX = "team a+b/é"
 
-collect_ignore = ["test_cinder.py"] if EXTRA and not RIG_ENV.exists() else []
+collect_ignore = ["test_cinder.py"] if EXTRA and not ENV_FILE.exists() else []
 
 
 class SwiftUser:

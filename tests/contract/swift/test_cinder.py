@@ -6,8 +6,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.fixtures.cloud import MIB, Content
-from tests.fixtures.required import required_rig
-from tests.fixtures.site import RealServices
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSites
 
 pytestmark = pytest.mark.nightly
 
@@ -17,14 +17,14 @@ def test_an_incremental_backup_of_a_volume_is_restored(user, monkeypatch):
         [item] = user.json(*words, "--os-cloud", "a")["items"]
         return item["status"]
 
-    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealServices changes it
-    rig = required_rig()
-    site = RealServices(rig, own_project=f"swift-{os.urandom(3).hex()}", letters=("a",)).site("a")
+    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # RealSites changes it
+    test_env = required_test_env()
+    site = RealSites(test_env, own_project=f"swift-{os.urandom(3).hex()}", letters=("a",)).site("a")
     with ExitStack() as stack:
         source = site.make_volume("data", Content(size_gib=1, used_mib=16, seed=1))
         stack.callback(site.cloud.delete_volume, source)
         first = status("backup", "data")
-        rig.site("a").write_volume(source, [(512 * MIB, os.urandom(MIB))])
+        test_env.site("a").write_volume(source, [(512 * MIB, os.urandom(MIB))])
         second = status("backup", "data")
         assert second["baseBackupID"] == first["backupID"]
         assert 0 < second["progress"]["bytesStored"] < 5 * MIB

@@ -50,7 +50,7 @@ def collect_later(store, days):
 
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "versioned"])
-def test_backup_restore_deletion_collection_and_check(cluster, user, store, kind):
+def test_backup_restore_deletion_gc_and_check(cluster, user, store, kind):
     keks = []
     if kind != "plain":
         keks, user.bank["keyFiles"] = [generate_kek(user.folder / "key")], ["key"]

@@ -24,7 +24,7 @@ from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
-from tests.crash.bank.patched import BLOCK, after_nights, store_with_patches
+from tests.crash.bank.patched import BLOCK, after_days, store_with_patches
 from tests.crash.bank.scheduler import SteppedStore
 from tests.fakes.backups import CHUNK, VOLUME, bank_on, describe, put_chunk, reuse_chunk
 from tests.fakes.object_store import MemoryStore
@@ -52,7 +52,7 @@ def content_of(chance: random.Random) -> bytes:
 
 def changed_a_little(chance: random.Random) -> bytes:
     """What follows eight nights of patches: most chunks are the same or differ in a block, some are new or holes."""
-    content = bytearray(after_nights(8, CHUNKS))
+    content = bytearray(after_days(8, CHUNKS))
     for first in range(0, len(content), CHUNK):
         dice = chance.random()
         if dice < 0.15:
@@ -65,17 +65,17 @@ def changed_a_little(chance: random.Random) -> bytes:
 @cache
 def eight_layers(site: str) -> dict[str, bytes]:
     """The objects of a bank with two backups: the next one after the first has eight layers, and after the second merges."""
-    store, ids = MemoryStore(), [BackupId(f"{night:026}") for night in range(9)]
-    for night, backup_id in enumerate(ids):
-        bases = tuple(BaseRef(site, each, VOLUME) for each in ids[:night][-1:])
-        write(store, site, backup_id, after_nights(night, CHUNKS), bases, block_bytes=BLOCK)
+    store, ids = MemoryStore(), [BackupId(f"{day:026}") for day in range(9)]
+    for day, backup_id in enumerate(ids):
+        bases = tuple(BaseRef(site, each, VOLUME) for each in ids[:day][-1:])
+        write(store, site, backup_id, after_days(day, CHUNKS), bases, block_bytes=BLOCK)
     for backup_id in ids[:7]:
         bank_on(store, site).delete(site, backup_id)
-    collection(store, site)
+    run_gc(store, site)
     return store.objects
 
 
-def sealed_backups(store: MemoryStore) -> list[layout.CommitKey]:
+def committed_backups(store: MemoryStore) -> list[layout.CommitKey]:
     keys = (layout.parse_commit_key(key) for key in sorted(store.objects))
     return [key for key in keys if key is not None and b'"OK"' in store.objects[layout.commit_record(*key)]]
 
@@ -98,7 +98,7 @@ class Invariant:
 
     def _check(self) -> None:
         objects = self.store.objects
-        for key in sealed_backups(self.store):
+        for key in committed_backups(self.store):
             if layout.tombstone(*key.session) in objects:
                 continue
             if key not in self._needs:
@@ -110,8 +110,8 @@ class Invariant:
             if missing:
                 raise Lost(f"backup {key.backup_id} has lost {sorted(missing)}")
         for key in self.completed - self.deleted:
-            tomb = layout.tombstone(*key.session)
-            if layout.commit_record(*key) not in objects or tomb in objects:
+            tombstone = layout.tombstone(*key.session)
+            if layout.commit_record(*key) not in objects or tombstone in objects:
                 raise Lost(f"backup {key.backup_id} was Completed, and is none any more")
 
 
@@ -151,7 +151,7 @@ def write(
     bank.heartbeat(backup_id, site)
     if not bank.observe(site, backup_id).manifest:
         write_chunks(store, site, backup_id, content, bank_id, attempt, block_bytes)
-    bank.seal(site, backup_id, volume_id)
+    bank.commit(site, backup_id, volume_id)
 
 
 def write_chunks(
@@ -161,20 +161,20 @@ def write_chunks(
     if intent is None:
         raise SourceGone("the session is broken", reason="SessionBroken")
     geometry = Geometry(len(content), CHUNK, PART_ENTRIES, block_bytes)
-    lenders = [open_base(store, ref, intent.volume_id, geometry) for ref in intent.bases]
-    lent = [iter(lender.lent()) for lender in lenders if lender is not None]
+    providers = [open_base(store, ref, intent.volume_id, geometry) for ref in intent.bases]
+    reusable = [iter(provider.reusable()) for provider in providers if provider is not None]
     writer = BackupWriter(store, SessionRef(site, backup_id), intent.volume_id, attempt, geometry)
-    (store_with_patches if block_bytes else _store_whole)(writer, content, lent)
+    (store_with_patches if block_bytes else _store_whole)(writer, content, reusable)
     about = replace(describe(content, backup_id=backup_id), site=site, volume_id=intent.volume_id)
     writer.finish(about, bank_id, 0, SourceHash(), intent_id=intent.intent_id)
 
 
-def _store_whole(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[StoredChunk | None]]) -> None:
+def _store_whole(writer: BackupWriter, content: bytes, reusable: Sequence[Iterator[StoredChunk | None]]) -> None:
     envelope = Envelope()
     for index in range(writer.geometry.chunk_count):
         plain = content[index * CHUNK : (index + 1) * CHUNK]
         allocation = allocation_map(plain)
-        offers = [offer for rows in lent if (offer := next(rows, None)) is not None]
+        offers = [offer for rows in reusable if (offer := next(rows, None)) is not None]
         same = [o for o in offers if o.entry.hash == envelope.digest(plain)]
         if not allocation:
             writer.put_holes(index)
@@ -198,6 +198,6 @@ def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.Com
     bank.unpin(reader_id)
 
 
-def collection(store: ObjectStore, site: str, rules: GcRules = RULES) -> GcReport:
+def run_gc(store: ObjectStore, site: str, rules: GcRules = RULES) -> GcReport:
     StoredBank(store, site).open()
     return collect(store, site, rules=rules)

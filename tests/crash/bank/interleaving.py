@@ -14,12 +14,12 @@ from tests.crash.bank.actors import (
     SITES,
     Invariant,
     changed_a_little,
-    collection,
+    committed_backups,
     content_of,
     eight_layers,
     new_id,
     restore,
-    sealed_backups,
+    run_gc,
     write,
 )
 from tests.crash.bank.patched import BLOCK
@@ -29,7 +29,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.relatives import link_keys, volume
 
 STEPS = 3000
-MOST_ACTORS = 7
+MAX_ACTORS = 7
 
 
 class Interleaving:
@@ -72,7 +72,7 @@ class Interleaving:
 
     def _step(self) -> None:
         chance, living = self.chance, self.scheduler.living()
-        if len(living) < MOST_ACTORS and chance.random() < 0.02:
+        if len(living) < MAX_ACTORS and chance.random() < 0.02:
             self._start()
             return
         if chance.random() < 0.003 and self.has_faults:
@@ -82,8 +82,8 @@ class Interleaving:
         if not living:
             return
         if chance.random() < 0.01:
-            chance.choice(living).pace = chance.choice((1.0, 0.3, 0.02))
-        actor = chance.choices(living, [a.pace for a in living])[0]
+            chance.choice(living).speed = chance.choice((1.0, 0.3, 0.02))
+        actor = chance.choices(living, [a.speed for a in living])[0]
         if chance.random() < 0.002 and self.has_faults:
             self.scheduler.kill(actor)
         else:
@@ -107,32 +107,32 @@ class Interleaving:
 
     def _start(self) -> None:
         chance, site = self.chance, self.chance.choice(self.sites)
-        backups = sealed_backups(self.store)
+        backups = committed_backups(self.store)
         kinds = ("again", "deleter", "discarder", "gc", "gc", "gc", "reader")
         kind = chance.choice(("writer",) * 4 + kinds)
-        pace = chance.choice((1.0, 1.0, 0.3, 0.05))
+        speed = chance.choice((1.0, 1.0, 0.3, 0.05))
         if kind == "writer":
             refs = [BaseRef(*key) for key in backups if key.site == site]
             bases = tuple(chance.sample(refs, min(len(refs), chance.randint(0, 2))))
             content_for = changed_a_little if self.has_patches else content_of
-            self._write(site, new_id(chance), content_for(chance), bases, 1, pace)
+            self._write(site, new_id(chance), content_for(chance), bases, 1, speed)
         elif kind == "again" and self._sessions:
             # Two runs of one attempt would write the same full chunks, but other packs.
-            self._write(*chance.choice(self._sessions), (), next(self._attempts) if self.has_patches else 2, pace)
+            self._write(*chance.choice(self._sessions), (), next(self._attempts) if self.has_patches else 2, speed)
         elif kind == "discarder" and self._sessions and self.has_faults:
             owner, backup_id, _ = chance.choice(self._sessions)
-            self.scheduler.start(kind, lambda store: self._discard(store, owner, backup_id), pace)
+            self.scheduler.start(kind, lambda store: self._discard(store, owner, backup_id), speed)
         elif kind == "gc":
-            self.scheduler.start("gc", lambda store: self._collect(store, site), pace)
+            self.scheduler.start("gc", lambda store: self._collect(store, site), speed)
         elif kind in ("deleter", "reader") and backups:
             key = chance.choice(backups)
             if kind == "deleter":
-                self.scheduler.start(kind, lambda store: self._delete(store, key), pace)
+                self.scheduler.start(kind, lambda store: self._delete(store, key), speed)
             else:
-                self.scheduler.start(kind, lambda store: self._restore(store, site, key), pace)
+                self.scheduler.start(kind, lambda store: self._restore(store, site, key), speed)
 
     def _write(
-        self, site: str, backup_id: BackupId, content: bytes, bases: tuple[BaseRef, ...], attempt: int, pace: float
+        self, site: str, backup_id: BackupId, content: bytes, bases: tuple[BaseRef, ...], attempt: int, speed: float
     ) -> None:
         self._sessions.append((site, backup_id, content))
         block_bytes = BLOCK if self.has_patches and self.chance.randrange(8) else 0
@@ -148,7 +148,7 @@ class Interleaving:
                 return
             self.invariant.completed.add(layout.CommitKey(site, backup_id, self._volume_of(backup_id)))
 
-        self.scheduler.start("writer", work, pace)
+        self.scheduler.start("writer", work, speed)
 
     def _delete(self, store: SteppedStore, key: layout.CommitKey) -> None:
         self.invariant.deleted.add(key)
@@ -160,7 +160,7 @@ class Interleaving:
         """Of a session whose process is taken for dead, and may seal it all the same."""
         bank = bank_on(store, site)
         with suppress(BrokenInvariant):
-            if not bank.observe(site, backup_id).sealed:
+            if not bank.observe(site, backup_id).committed:
                 self.invariant.deleted.add(layout.CommitKey(site, backup_id, self._volume_of(backup_id)))
                 while not bank.discard(site, backup_id):
                     pass
@@ -169,7 +169,7 @@ class Interleaving:
         restore(store, self.store, site, key)
 
     def _collect(self, store: SteppedStore, site: str) -> None:
-        report = collection(store, site)
+        report = run_gc(store, site)
         assert report.refusal is None or report.refusal.retryable, report.refusal
         self.collected += report.freed_objects
         self.kept += [each.message for each in report.kept]
@@ -191,6 +191,6 @@ class FamilyInterleaving(Interleaving):
         super()._step()
 
     def _delete(self, store: SteppedStore, key: layout.CommitKey) -> None:
-        batch = sorted({key, *sealed_backups(self.store)[:1]})
+        batch = sorted({key, *committed_backups(self.store)[:1]})
         self.invariant.deleted.update(batch)
         bank_on(store, key.site).delete_all(batch, lambda backup_id: None)

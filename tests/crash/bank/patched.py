@@ -15,31 +15,33 @@ from tests.fakes.backups import CHUNK
 BLOCK = 64
 
 
-def after_nights(nights: int, chunks: int) -> bytes:
+def after_days(days: int, chunks: int) -> bytes:
     """Noise, of which each night has changed a block of one chunk; every third night of two."""
     content = bytearray(random.Random(0).randbytes(chunks * CHUNK))
-    for night in range(1, nights + 1):
-        for index in {night % chunks, (night + (night % 3 == 1)) % chunks}:
-            content[index * CHUNK + night * BLOCK] ^= 1
+    for day in range(1, days + 1):
+        for index in {day % chunks, (day + (day % 3 == 1)) % chunks}:
+            content[index * CHUNK + day * BLOCK] ^= 1
     return bytes(content)
 
 
-def store_with_patches(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[StoredChunk | None]]) -> None:
+def store_with_patches(writer: BackupWriter, content: bytes, reusable: Sequence[Iterator[StoredChunk | None]]) -> None:
     """W3 for a volume of one group, with the bank's own parts."""
     envelope, group = Envelope(writer.keys), PackWriter(0, writer, writer.put_object, lambda _: None)
     for index in range(writer.geometry.chunk_count):
         plain = content[index * CHUNK : (index + 1) * CHUNK]
         allocation, digest = allocation_map(plain), envelope.digest(plain)
-        base = next(filter(None, [next(each, None) for each in lent]), None)
+        base = next(filter(None, [next(each, None) for each in reusable]), None)
         if not allocation:
             writer.put_holes(index)
             continue
-        if base and base.entry.hash == digest and not base.merges and writer.makes_room(base):
+        if base and base.entry.hash == digest and not base.merges and writer.try_add_sessions_of(base):
             group.add_stored(base, plain)
             continue
         if base and (old := group.old_row(base)):
             base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
-            if (made := patch_for(envelope, index, digest, plain, old, base.objects)) and writer.makes_room(base):
+            if (made := patch_for(envelope, index, digest, plain, old, base.objects)) and writer.try_add_sessions_of(
+                base
+            ):
                 group.add_patch(PendingPatch(*made, base, allocation), ())
                 continue
         stored = writer.store_chunk(encode_chunk(envelope, index, plain, allocation, writer.chunk_key(index)))

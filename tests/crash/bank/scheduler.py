@@ -27,7 +27,7 @@ class Actor:
 
     name: str
     work: Callable[[SteppedStore], object]
-    pace: float = 1.0
+    speed: float = 1.0
     killed: bool = False
     done: bool = False
     request: tuple[str, str] = ("", "")
@@ -88,9 +88,9 @@ class Scheduler:
         self.actors: list[Actor] = []
         self._back = threading.Semaphore(0)
 
-    def start(self, name: str, work: Callable[[SteppedStore], object], pace: float = 1.0) -> Actor:
+    def start(self, name: str, work: Callable[[SteppedStore], object], speed: float = 1.0) -> Actor:
         """A new actor, stopped in front of its first request."""
-        actor = Actor(name, work, pace)
+        actor = Actor(name, work, speed)
         self.actors.append(actor)
         threading.Thread(target=self._live, args=(actor,), name=name, daemon=True).start()
         self._wait(actor)

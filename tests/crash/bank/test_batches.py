@@ -116,14 +116,14 @@ def test_a_missing_record_is_left_to_a_repair():
     assert bank.unfinished_deletions() == []
 
 
-@pytest.mark.parametrize("room", [0, 2, 5])
-def test_a_store_that_is_or_becomes_full_gets_room(room):
+@pytest.mark.parametrize("space", [0, 2, 5])
+def test_a_store_that_is_or_becomes_full_gets_space(space):
     whole, old = two_volumes()
     store = whole.store
-    most_bytes = sum(map(len, store.objects.values())) + 200 * room
+    max_bytes = sum(map(len, store.objects.values())) + 200 * space
 
     def refuse_if_full(number, verb, key):
-        if verb == "PUT" and sum(map(len, store.objects.values())) + 200 > most_bytes:
+        if verb == "PUT" and sum(map(len, store.objects.values())) + 200 > max_bytes:
             raise StoreFull("no space")
 
     store.before_request = refuse_if_full
@@ -132,12 +132,12 @@ def test_a_store_that_is_or_becomes_full_gets_room(room):
     assert_only_the_others_are_left(whole, store, old)
 
 
-def cost_of_pruning(volume_ids, nights):
+def cost_of_pruning(volume_ids, days):
     whole, numbers, old = WholeBank(FarStore()), count(), []
     for volume_id in volume_ids:
-        for night in range(nights):
+        for day in range(days):
             old.append(CommitKey(PARIS, numbered(next(numbers)), volume_id))
-            whole.back_up(*old[-1], f"a{chr(98 + night)}")
+            whole.back_up(*old[-1], f"a{chr(98 + day)}")
         old.pop()
     bank = whole.bank(PARIS)
     cost = whole.store.cost(lambda: bank.delete_all(old, lambda backup_id: None))

@@ -9,7 +9,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.maintenance.repair import DefectKind, Repair
-from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
+from tests.crash.bank.actors import Invariant, committed_backups, run_gc, write
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.backups import BACKUP as OLD
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on
@@ -71,7 +71,7 @@ def test_a_bank_that_is_brought_back_while_its_operators_work_loses_nothing(seed
 
 
 @pytest.mark.parametrize("overwrites", [False, True], ids=["keeps", "overwrites"])
-def test_another_attempt_that_is_sealed_while_a_bank_comes_back_frees_nothing(overwrites: bool) -> None:
+def test_another_attempt_that_is_committed_while_a_bank_comes_back_frees_nothing(overwrites: bool) -> None:
     """OLD was committed by its first attempt, and has lent to NEW. The second one has put its manifest into the emptied
     bucket, and a repair finds nothing else that says what OLD is."""
     store = MemoryStore()
@@ -85,13 +85,13 @@ def test_another_attempt_that_is_sealed_while_a_bank_comes_back_frees_nothing(ov
     late = [key for key in saved if NEW in key or "/seals/" in key or key == layout.second_copy(manifest)]
     store.objects = {key: body for key, body in saved.items() if key not in late} | {manifest: twin.objects[manifest]}
     store.modified = dict.fromkeys(store.objects, store.now)
-    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [DefectKind.SEAL]
-    assert collection(store, SITE).refusal is None
+    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [DefectKind.COMMIT_RECORD]
+    assert run_gc(store, SITE).refusal is None
     for key in (*late, manifest):
         if overwrites or key not in store.objects:
             store.put(key, saved[key])
     for _ in range(2):
         Invariant(store).check()
         store.now += 31 * DAY
-        assert collection(store, SITE).refusal is None
-    assert len(sealed_backups(store)) == 2
+        assert run_gc(store, SITE).refusal is None
+    assert len(committed_backups(store)) == 2

@@ -12,7 +12,7 @@ from cinderbank.bank.format.records import BaseRef, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance.gc import collect
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.errors import Unavailable
-from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
+from tests.crash.bank.actors import Invariant, committed_backups, run_gc, write
 from tests.crash.bank.scheduler import Scheduler, SteppedStore
 from tests.crash.bank.whole_bank import DAY, DISK, PARIS, READER, ROME, RULES, WholeBank, copy_of, numbered
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on
@@ -22,7 +22,7 @@ FIRST, SECOND, THIRD = numbered(1), numbered(2), numbered(3)
 CONTENT = b"".join(bytes([n]) * CHUNK for n in (1, 2, 3))
 
 
-def borrowing() -> WholeBank:
+def reusing() -> WholeBank:
     """SECOND has borrowed five of six chunks from FIRST."""
     whole = WholeBank()
     whole.back_up(PARIS, FIRST, DISK, "abcdef")
@@ -30,8 +30,8 @@ def borrowing() -> WholeBank:
     return whole
 
 
-def test_a_discard_after_a_delete_frees_no_chunk_that_was_lent() -> None:
-    whole = borrowing()
+def test_a_discard_after_a_delete_frees_no_chunk_that_was_reused() -> None:
+    whole = reusing()
     whole.delete(PARIS, FIRST)
     assert whole.bank(PARIS).discard(PARIS, FIRST)
     whole.collect(PARIS)
@@ -39,14 +39,14 @@ def test_a_discard_after_a_delete_frees_no_chunk_that_was_lent() -> None:
     assert whole.restore(PARIS, SECOND) == whole.contents[(PARIS, SECOND)]
 
 
-def test_a_discarded_session_with_a_late_manifest_lends_nothing_while_it_is_freed() -> None:
+def test_a_discarded_session_with_a_late_manifest_offers_no_chunks_while_it_is_freed() -> None:
     """Its tombstone is lost meanwhile, so only its deletion record tells a repair and a writer that it is over."""
     whole = WholeBank()
     whole.back_up(PARIS, FIRST, DISK, "abc", ends="manifest")
     del whole.store.objects[layout.intent(PARIS, FIRST)]
     whole.store.put(layout.tombstone(PARIS, FIRST), Tombstone(DISK, TombstoneCause.DISCARDED).dump())
     scheduler = Scheduler(whole.store)
-    slow = scheduler.start("gc", lambda s: collection(s, PARIS))
+    slow = scheduler.start("gc", lambda s: run_gc(s, PARIS))
     scheduler.until(slow, "DELETE", "/chunks/")
     del whole.store.objects[layout.tombstone(PARIS, FIRST)]
     list(Repair(whole.store, None, whole.store.now, mends=True).run())
@@ -55,8 +55,8 @@ def test_a_discarded_session_with_a_late_manifest_lends_nothing_while_it_is_free
     assert whole.restore(PARIS, SECOND) == whole.contents[(PARIS, SECOND)]
 
 
-def test_lent_chunks_go_with_the_last_backup_that_needs_them() -> None:
-    whole = borrowing()
+def test_reused_chunks_go_with_the_last_backup_that_needs_them() -> None:
+    whole = reusing()
     whole.back_up(PARIS, THIRD, DISK, "aYcdeX")
     for backup_id in (FIRST, SECOND, THIRD):
         whole.delete(PARIS, backup_id)
@@ -64,15 +64,15 @@ def test_lent_chunks_go_with_the_last_backup_that_needs_them() -> None:
     assert not [key for key in whole.store.objects if "/chunks/" in key or "/rolls/" in key]
 
 
-def test_a_collection_writes_no_roll_again_that_a_newer_one_has_replaced() -> None:
-    whole = borrowing()
+def test_a_gc_writes_no_deletion_record_again_that_a_newer_one_has_replaced() -> None:
+    whole = reusing()
     whole.back_up(PARIS, THIRD, DISK, "ghijkl")
     whole.bank(PARIS).pin(PARIS, THIRD, READER)
     for backup_id in (THIRD, FIRST):
         whole.delete(PARIS, backup_id)
     whole.bank(PARIS).unpin(READER)
     scheduler = Scheduler(whole.store)
-    slow = scheduler.start("gc", lambda s: collection(s, PARIS))
+    slow = scheduler.start("gc", lambda s: run_gc(s, PARIS))
     scheduler.until(slow, "DELETE", "/chunks/")
     whole.delete(PARIS, SECOND)
     scheduler.finish(slow)
@@ -100,7 +100,7 @@ def test_what_a_deleted_session_puts_too_late_keeps_nothing() -> None:
     assert not [key for key in whole.store.objects if "/chunks/" in key or "/intents/" in key]
 
 
-def test_a_discard_that_outlived_its_tomb_deletes_nothing_that_was_stored_since() -> None:
+def test_a_discard_that_outlived_its_tombstone_deletes_nothing_that_was_stored_since() -> None:
     """Who opens the session again slept as long, after he had looked for a tomb; a third backup borrows from it."""
     store = MemoryStore()
     bank_on(store).open()
@@ -112,16 +112,16 @@ def test_a_discard_that_outlived_its_tomb_deletes_nothing_that_was_stored_since(
     scheduler.until(discarding, "DELETE", "/beats/")
     scheduler.step(discarding)
     store.now += 31 * DAY
-    assert collection(store, "site-b").removed_tombs == 1
+    assert run_gc(store, "site-b").removed_tombstones == 1
     scheduler.finish(late)
     write(store, SITE, SECOND, CONTENT, (BaseRef(SITE, FIRST, VOLUME),))
     scheduler.finish(discarding)
     Invariant(store).check()
-    assert len(sealed_backups(store)) == 2
+    assert len(committed_backups(store)) == 2
 
 
-@pytest.mark.parametrize("frees", [lambda s: collection(s, SITE), lambda s: bank_on(s).delete(SITE, FIRST)])
-def test_who_frees_and_outlives_the_tomb_deletes_nothing_that_was_stored_since(
+@pytest.mark.parametrize("frees", [lambda s: run_gc(s, SITE), lambda s: bank_on(s).delete(SITE, FIRST)])
+def test_who_frees_and_outlives_the_tombstone_deletes_nothing_that_was_stored_since(
     frees: Callable[[SteppedStore], object],
 ) -> None:
     """As above, when the session was a backup for a while."""
@@ -136,13 +136,13 @@ def test_who_frees_and_outlives_the_tomb_deletes_nothing_that_was_stored_since(
     scheduler.until(slow, "LIST", f"/chunks/{FIRST}")
     for _ in range(3):
         store.now += 31 * DAY
-        collection(store, "site-b")
+        run_gc(store, "site-b")
     scheduler.finish(late)
     write(store, SITE, SECOND, CONTENT, (BaseRef(SITE, FIRST, VOLUME),))
     with suppress(Unavailable):
         scheduler.finish(slow)
     Invariant(store).check()
-    assert len(sealed_backups(store)) == 2
+    assert len(committed_backups(store)) == 2
 
 
 def crash_at_write(store: MemoryStore, number: int) -> None:
@@ -157,7 +157,7 @@ def crash_at_write(store: MemoryStore, number: int) -> None:
 
 
 def test_a_site_with_keys_of_its_own_collects_whatever_the_other_has_half_done() -> None:
-    whole = borrowing()
+    whole = reusing()
     whole.back_up(PARIS, THIRD, DISK, "abcdeY")
     writes = 0
     while True:

@@ -35,13 +35,13 @@ def tombstone(store):
     store.put(layout.tombstone(SITE, OTHER_BACKUP), Tombstone(VOLUME).dump())
 
 
-def collection(store):
+def gc(store):
     assert collect(store, SITE, rules=RULES).refusal is None
 
 
 @pytest.mark.parametrize("step", sample_and_all(17, 1))
 @pytest.mark.parametrize(
-    ("before", "work"), [((), second_backup), ((second_backup,), deletion), ((second_backup, tombstone), collection)]
+    ("before", "work"), [((), second_backup), ((second_backup,), deletion), ((second_backup, tombstone), gc)]
 )
 def test_no_committed_backup_is_lost(tmp_path, before, work, step):
     (start := tmp_path / "start").mkdir()
@@ -62,8 +62,8 @@ def test_no_committed_backup_is_lost(tmp_path, before, work, step):
             bank = bank_on(store)
             committed = [each for each in CONTENT if bank.find(each, SITE)]
             assert BACKUP in committed and (code or (OTHER_BACKUP in committed) == (work is second_backup))
-            collection(store)
-            collection(store)
+            gc(store)
+            gc(store)
             assert all(read_all(bank, each) == CONTENT[each] for each in committed)
             assert os.listdir(root / TEMP_DIRECTORY) == []
         if not code:

@@ -76,7 +76,7 @@ def base_of_a_running_clone_is_deleted(stage):
 
 def clone_is_replaced_during_the_comparison(stage):
     lose_link_and_delete(stage)
-    slow = stage.collection().until("GET", "any manifest")
+    slow = stage.gc().until("GET", "any manifest")
     stage.back_up(NEXT, CLONE)
     stage.delete(CLONE)
     stage.collect()
@@ -115,11 +115,11 @@ def discard_is_overtaken_by_a_deletion(stage):
     slow.finish()
 
 
-def discarded_session_loses_its_tomb_and_is_repaired(stage):
+def discarded_session_loses_its_tombstone_and_is_repaired(stage):
     writer = stage.writer(OLD).until("PUT", "manifest")
     stage.discarding(OLD).until("DELETE", "intent")  # it is killed here
     writer.finish()
-    slow = stage.collection()
+    slow = stage.gc()
     while slow.next not in (None, Request("LIST", "chunk", OLD)):
         slow.step()
     stage.lose("tomb", OLD)
@@ -129,14 +129,14 @@ def discarded_session_loses_its_tomb_and_is_repaired(stage):
 
 
 DIRECTED = {
-    "discarded_session_has_no_manifest": (discarded_session_loses_its_tomb_and_is_repaired, ModelStore),
-    "batch_puts_all_tombs_first": (backup_begins_during_a_batch, ModelStore),
+    "discarded_session_has_no_manifest": (discarded_session_loses_its_tombstone_and_is_repaired, ModelStore),
+    "batch_puts_all_tombstones_first": (backup_begins_during_a_batch, ModelStore),
     "bases_are_linked": (clone_is_not_copied_yet, ModelStore),
-    "rolls_cover_the_family": (clone_is_not_copied_yet, ModelStore),
-    "links_are_read_after_the_tombs": (clone_begins_during_a_deletion, ModelStore),
+    "deletion_records_cover_the_family": (clone_is_not_copied_yet, ModelStore),
+    "links_are_read_after_the_tombstones": (clone_begins_during_a_deletion, ModelStore),
     "sweep_is_compared_with_the_site": (link_is_lost, ModelStore),
     "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, ModelStore),
-    "comparison_lists_tombs_again": (clone_is_replaced_during_the_comparison, ModelStore),
+    "comparison_lists_tombstones_again": (clone_is_replaced_during_the_comparison, ModelStore),
     "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, ModelStore),
     "comparison_reads_recent_deletions": (unlisted_backup_replaces_the_clone, ReplicatedStore),
     "comparison_follows_intents": (slow_backup_of_the_clone_has_an_unlisted_manifest, ReplicatedStore),

@@ -12,7 +12,7 @@ from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.maintenance.gc import GcReport
 from cinderbank.errors import SourceGone
 from cinderbank.facts import BackupId
-from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
+from tests.crash.bank.actors import Invariant, committed_backups, run_gc, write
 from tests.crash.bank.scheduler import Scheduler, SteppedStore
 from tests.crash.bank.whole_bank import copy_of
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, VOLUME, bank_on
@@ -56,9 +56,9 @@ def frees_later(store: MemoryStore, key: str) -> bool:
 def collected_a_month_later(store: MemoryStore, site: str = SITE) -> GcReport:
     """What died is ended after a day; what it left goes after a month."""
     store.now += 2 * DAY
-    assert collection(store, site).refusal is None
+    assert run_gc(store, site).refusal is None
     store.now += 31 * DAY
-    report = collection(store, site)
+    report = run_gc(store, site)
     assert (report.refusal, report.kept) == (None, [])
     return report
 
@@ -83,13 +83,13 @@ def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: boo
         if writer.done:
             break
         scheduler.kill(writer)
-        sealed = CommitKey(SITE, NEW, VOLUME) in sealed_backups(store)
-        assert (bank_on(store).find(NEW) is not None) == sealed
+        committed = CommitKey(SITE, NEW, VOLUME) in committed_backups(store)
+        assert (bank_on(store).find(NEW) is not None) == committed
         report = collected_a_month_later(store)
-        assert (bank_on(store).find(NEW) is not None) == sealed
-        if report.unsealed_backups:
+        assert (bank_on(store).find(NEW) is not None) == committed
+        if report.uncommitted_backups:
             # It is whole but for its seal, so it is kept, and whoever comes next seals it.
-            bank_on(store).seal(SITE, NEW, VOLUME)
+            bank_on(store).commit(SITE, NEW, VOLUME)
             whole += 1
         assert orphans(store) == set()
         killed += stride
@@ -98,7 +98,7 @@ def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: boo
 
 
 @pytest.mark.parametrize("stride", sample_and_all(7, 1))
-def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(stride: int) -> None:
+def test_a_gc_that_is_killed_at_every_request_is_finished_by_the_next(stride: int) -> None:
     killed = 0
     while True:
         store = MemoryStore()
@@ -112,7 +112,7 @@ def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(st
         dead.close()
         store.now += 2 * DAY
         scheduler = Scheduler(store)
-        collector = scheduler.start("gc", lambda s: collection(s, SITE))
+        collector = scheduler.start("gc", lambda s: run_gc(s, SITE))
         for _ in range(killed):
             if not collector.done:
                 scheduler.step(collector)
@@ -126,13 +126,13 @@ def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(st
     assert killed > 20
 
 
-def test_a_collection_that_froze_for_days_frees_no_need_of_anybody() -> None:
+def test_a_gc_that_froze_for_days_frees_no_need_of_anybody() -> None:
     """Hole iii, on the real code: NEW is put on a page that was read, OLD goes before its page is."""
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     scheduler = Scheduler(store, page_rows=1)
-    frozen = scheduler.start("gc", lambda s: collection(s, SITE))
+    frozen = scheduler.start("gc", lambda s: run_gc(s, SITE))
     scheduler.until(frozen, "LIST", "backups")
     write(store, SITE, FIRST, CHANGED, base_of())
     scheduler.step(frozen)
@@ -143,32 +143,32 @@ def test_a_collection_that_froze_for_days_frees_no_need_of_anybody() -> None:
     assert bank_on(store).find(FIRST) is not None
 
 
-def test_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_more() -> None:
+def test_a_gc_that_outlived_the_tombstone_deletes_what_was_free_and_no_more() -> None:
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     write(store, SITE, NEW, CHANGED, base_of())
     store.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store)
-    frozen = scheduler.start("gc", lambda s: collection(s, SITE))
+    frozen = scheduler.start("gc", lambda s: run_gc(s, SITE))
     scheduler.until(frozen, "DELETE", "chunks")
     for _ in range(2):
         store.now += 31 * DAY
-        collection(store, "site-b")
+        run_gc(store, "site-b")
     write(store, SITE, FIRST, CONTENT, base_of(CommitKey(SITE, NEW, VOLUME)))
     scheduler.finish(frozen)
     Invariant(store).check()
     assert bank_on(store).find(FIRST) is not None
 
 
-def test_a_zombie_writer_is_never_sealed_once_its_session_was_broken() -> None:
+def test_a_zombie_writer_is_never_committed_once_its_session_was_broken() -> None:
     store = MemoryStore()
     bank_on(store).open()
     scheduler = Scheduler(store)
     zombie = scheduler.start("w", lambda s: write(s, SITE, NEW, CONTENT))
     scheduler.until(zombie, "PUT", "/manifest")
     store.now += 2 * DAY
-    assert collection(store, SITE).broken_sessions == 1
+    assert run_gc(store, SITE).broken_sessions == 1
     with pytest.raises(SourceGone) as caught:
         scheduler.finish(zombie)
     assert caught.value.reason == "SessionBroken"
@@ -179,18 +179,18 @@ def test_a_zombie_writer_is_never_sealed_once_its_session_was_broken() -> None:
     collected_a_month_later(store)
     assert orphans(store)
     assert bank_on(store).discard(SITE, NEW)
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert orphans(store) == set()
 
 
-def test_a_frozen_collection_does_not_end_what_was_sealed_meanwhile() -> None:
+def test_a_frozen_gc_does_not_end_what_was_committed_meanwhile() -> None:
     store = MemoryStore()
     bank_on(store).open()
     scheduler = Scheduler(store)
     writer = scheduler.start("w", lambda s: write(s, SITE, NEW, CONTENT))
     scheduler.until(writer, "PUT", "/manifest")
     store.now += 2 * DAY
-    frozen = scheduler.start("gc", lambda s: collection(s, SITE))
+    frozen = scheduler.start("gc", lambda s: run_gc(s, SITE))
     scheduler.until(frozen, "PUT", "/seals/")
     scheduler.finish(writer)
     scheduler.finish(frozen)
@@ -207,7 +207,7 @@ def test_two_collections_at_once_lose_nothing(seed: int) -> None:
     store.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store, seed, page_rows=2)
     for site in (SITE, "site-b"):
-        scheduler.start("gc", lambda s, site=site: collection(s, site))  # type: ignore[misc]
+        scheduler.start("gc", lambda s, site=site: run_gc(s, site))  # type: ignore[misc]
     while living := scheduler.living():
         scheduler.step(scheduler.chance.choice(living))
         Invariant(store).check()
@@ -223,7 +223,7 @@ def test_a_wrong_clock_breaks_nobody_who_lives(monkeypatch: pytest.MonkeyPatch, 
     scheduler = Scheduler(store)
     writer = scheduler.start("w", lambda s: write(s, SITE, NEW, CONTENT))
     scheduler.until(writer, "PUT", "manifest")
-    assert collection(store, "site-b").broken_sessions == 0
+    assert run_gc(store, "site-b").broken_sessions == 0
     scheduler.finish(writer)
     assert bank_on(store).find(NEW) is not None
 
@@ -236,7 +236,7 @@ def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
     scheduler.until(writer, "PUT", "manifest")
     store.now += 3 * DAY
     bank_on(store).heartbeat(NEW, SITE)
-    assert collection(store, SITE).broken_sessions == 0
+    assert run_gc(store, SITE).broken_sessions == 0
     scheduler.finish(writer)
     assert bank_on(store).find(NEW) is not None
 
@@ -244,7 +244,7 @@ def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
 @pytest.mark.parametrize("deleted", [OLD, NEW])
 @pytest.mark.parametrize("head_start", [0, 8, 16, 24, 32])
 @pytest.mark.parametrize("stride", sample_and_all(17, 1))
-def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int, stride: int) -> None:
+def test_a_gc_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int, stride: int) -> None:
     """The deletion makes `head_start` requests before the collection, and the rest between any two of its requests."""
     prepared = MemoryStore()
     bank_on(prepared).open()
@@ -257,7 +257,7 @@ def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_
         reports = []
         scheduler = Scheduler(store)
         deleter = scheduler.start("d", lambda stepped: deletion.delete(stepped, SITE, deleted))
-        collector = scheduler.start("c", lambda stepped, into=reports: into.append(collection(stepped, SITE)))
+        collector = scheduler.start("c", lambda stepped, into=reports: into.append(run_gc(stepped, SITE)))
         for actor, requests in ((deleter, head_start), (collector, before)):
             for _ in range(requests):
                 if not actor.done:
@@ -269,5 +269,5 @@ def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_
         assert [(report.refusal, report.kept) for report in reports] == [(None, [])], before
         if was_first:
             break
-    assert collection(store, SITE).complete
+    assert run_gc(store, SITE).complete
     assert orphans(store) == set()

@@ -15,9 +15,9 @@ from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance import freeing, gc, references
 from cinderbank.bank.metadata.inventory import BankInventory
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
-from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
+from tests.crash.bank.actors import CHUNKS, Invariant, Lost, committed_backups, eight_layers, restore, run_gc, write
 from tests.crash.bank.interleaving import FamilyInterleaving, Interleaving
-from tests.crash.bank.patched import BLOCK, after_nights
+from tests.crash.bank.patched import BLOCK, after_days
 from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -45,7 +45,7 @@ def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", sampled(range(min(SEEDS, 400) // 2), 1))
-def test_without_faults_no_collection_reports_a_loss(seed: int) -> None:
+def test_without_faults_no_gc_reports_a_loss(seed: int) -> None:
     schedule = Interleaving(seed, has_faults=False, has_patches=seed % 2 == 1)
     schedule.run(backups=3)
     assert schedule.kept == []
@@ -77,7 +77,7 @@ def test_a_sweep_that_trusts_the_links_is_caught(monkeypatch: pytest.MonkeyPatch
             FamilyInterleaving(seed, loses_links=True).run()
 
 
-def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_gc_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     def without_packs(rows: Any, *, with_hashes: bool) -> Any:
         rows = rows.copy()
         if rows.dtype == index.WIDE_ENTRY_COLUMNS:
@@ -92,14 +92,14 @@ def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.parametrize("stride", sample_and_all(11, 1))
-def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted(stride: int) -> None:
+def test_a_writer_merges_while_all_that_it_reuses_from_is_deleted(stride: int) -> None:
     """Both backups are deleted and collected before each request of the writer in turn."""
-    content, merged = after_nights(9, CHUNKS), 0
+    content, merged = after_days(9, CHUNKS), 0
     for requests in count(stride // 2, stride):
         store = MemoryStore()
         for name, body in eight_layers(SITE).items():
             store.put(name, body)
-        older, scheduler = sealed_backups(store), Scheduler(store)
+        older, scheduler = committed_backups(store), Scheduler(store)
         work = partial(write, site=SITE, backup_id=BACKUP, content=content, bases=(BaseRef(*older[1]),))
         writer = scheduler.start("w", partial(work, block_bytes=BLOCK))
         for _ in range(requests):
@@ -109,9 +109,9 @@ def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted(stride: int) 
             break
         for key in older:
             bank_on(store).delete(*key.session)
-        collection(store, SITE)
+        run_gc(store, SITE)
         scheduler.finish(writer)
-        collection(store, SITE)
+        run_gc(store, SITE)
         assert read_backup(store, BACKUP) == content
         layers = {pack.session for entry in BackupReader.open(store, SITE, BACKUP).entries() for pack in entry.packs}
         merged += 0 < len(layers) < 8
@@ -119,7 +119,7 @@ def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted(stride: int) 
 
 
 @pytest.mark.parametrize("ignored", [False, True])
-def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatch, ignored: bool) -> None:
+def test_a_gc_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatch, ignored: bool) -> None:
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, BACKUP, sample("trs"))
@@ -130,7 +130,7 @@ def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatc
     if ignored:
         monkeypatch.setattr(BankInventory, "bases", lambda self: iter(()))
     bank_on(store).delete(SITE, BACKUP)
-    scheduler.run("gc", lambda s: collection(s, SITE))
+    scheduler.run("gc", lambda s: run_gc(s, SITE))
     if ignored:
         with pytest.raises(Lost):
             scheduler.finish(reader)
@@ -138,7 +138,7 @@ def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatc
         scheduler.finish(reader)
 
 
-def test_what_an_open_session_has_borrowed_stays() -> None:
+def test_what_an_open_session_has_reused_stays() -> None:
     store = MemoryStore()
     bank_on(store).open()
     content = sample("trs")
@@ -148,7 +148,7 @@ def test_what_an_open_session_has_borrowed_stays() -> None:
     writer = scheduler.start("w", lambda s: write(s, SITE, OTHER_BACKUP, content, base))
     scheduler.until(writer, "PUT", "/manifest")
     bank_on(store).delete(SITE, BACKUP)
-    scheduler.run("gc", lambda s: collection(s, "site-b"))
+    scheduler.run("gc", lambda s: run_gc(s, "site-b"))
     scheduler.finish(writer)
     Invariant(store).check()
 

@@ -11,7 +11,7 @@ from tests.model.director import DirectedModel
 from tests.model.place import Violation
 from tests.model.protocol import BELTS, MUTANTS, PROTOCOL, Mutant, Protocol
 from tests.model.schedule import Schedule, violation
-from tests.model.store import Key, Manifest, Tomb, manifest_key
+from tests.model.store import Key, Manifest, Tombstone, manifest_key
 from tests.sweeps import sampled
 
 BLOCKS = 10
@@ -47,10 +47,10 @@ def intent_is_lost_and_put_again(protocol: Protocol) -> None:
     first = stage.writer(NEW, BASE).until("PUT", "manifest")
     stage.lose("intent", NEW)
     stage.delete(BASE)
-    collection = stage.collection().until("DELETE", "chunk")
+    gc = stage.gc().until("DELETE", "chunk")
     second = stage.writer(NEW, BASE, attempt=2).until("GET", "intent", NEW)
     first.finish()
-    collection.finish()
+    gc.finish()
     second.finish()
 
 
@@ -70,9 +70,9 @@ def deletion_is_undone(protocol: Protocol) -> None:
     store = stage.place.store
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
-    seal = store.get("seal", BASE)
+    commit_record = store.get("seal", BASE)
     stage.delete(BASE)
-    store.put(Key("seal", BASE), seal)
+    store.put(Key("seal", BASE), commit_record)
     store.delete(Key("tomb", BASE))
     stage.collect()
     stage.delete(NEW)
@@ -81,17 +81,17 @@ def deletion_is_undone(protocol: Protocol) -> None:
         raise Violation(f"backup {BASE} was brought back, and a collection has deleted it")
 
 
-def tomb_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
+def tombstone_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.delete(BASE)
-    collection = stage.collection().until("DELETE", "chunk")
+    gc = stage.gc().until("DELETE", "chunk")
     stage.lose("tomb", BASE)
     stage.back_up(NEW, BASE)
-    collection.finish()
+    gc.finish()
 
 
-def deleted_base_lends_before_its_roll_is_there(protocol: Protocol) -> None:
+def deleted_base_is_reused_before_its_deletion_record_is_there(protocol: Protocol) -> None:
     """NEW is not on the roll; it has lent to LAST, and is gone, when a slow collection comes to its page."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
@@ -99,7 +99,7 @@ def deleted_base_lends_before_its_roll_is_there(protocol: Protocol) -> None:
     deletion = stage.deletion(BASE).until("PUT", "roll")
     stage.back_up(NEW, BASE)
     deletion.finish()
-    slow = stage.collection().until("LIST", "manifest")
+    slow = stage.gc().until("LIST", "manifest")
     slow.step()
     slow.step()
     stage.back_up(LAST, NEW)
@@ -117,7 +117,7 @@ def deletion_is_copied_halfway(protocol: Protocol) -> None:
     stage.half_copy(BASE).collect()
 
 
-def member_of_a_roll_is_not_copied_yet(protocol: Protocol) -> None:
+def member_of_a_deletion_record_is_not_copied_yet(protocol: Protocol) -> None:
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -154,16 +154,16 @@ def backup_is_deleted_while_it_is_restored(protocol: Protocol) -> None:
     reader.finish()
 
 
-def session_is_sealed_while_it_is_voided(protocol: Protocol) -> None:
+def session_is_committed_while_it_is_voided(protocol: Protocol) -> None:
     stage = DirectedModel(protocol)
     new = stage.writer(NEW).until("PUT", "manifest")
-    collection = stage.collection(breaks_percent=100).until("PUT", "seal", NEW)
-    collection.step()
+    gc = stage.gc(breaks_percent=100).until("PUT", "seal", NEW)
+    gc.step()
     new.finish()
-    collection.finish()
+    gc.finish()
 
 
-def session_is_sealed_while_it_is_discarded(protocol: Protocol) -> None:
+def session_is_committed_while_it_is_discarded(protocol: Protocol) -> None:
     """An attempt that was taken for dead ends well, and another backup borrows from it."""
     stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "seal", BASE)
@@ -173,7 +173,7 @@ def session_is_sealed_while_it_is_discarded(protocol: Protocol) -> None:
     discarding.finish()
 
 
-def discard_outlives_its_tomb(protocol: Protocol) -> None:
+def discard_outlives_its_tombstone(protocol: Protocol) -> None:
     """So does somebody who has seen no tomb before, and who opens the session again."""
     stage = DirectedModel(protocol)
     late = stage.writer(BASE).until("PUT", "intent")
@@ -186,13 +186,13 @@ def discard_outlives_its_tomb(protocol: Protocol) -> None:
     discarding.finish()
 
 
-def collection_outlives_a_tomb(protocol: Protocol) -> None:
+def gc_outlives_a_tombstone(protocol: Protocol) -> None:
     """BASE was a backup for a while, and is one again when somebody wakes up who began before."""
     stage = DirectedModel(protocol)
     late = stage.writer(BASE, attempt=2).until("PUT", "intent")
     stage.back_up(BASE)
     stage.delete(BASE)
-    slow = stage.collection().until("LIST", "chunk", BASE)
+    slow = stage.gc().until("LIST", "chunk", BASE)
     for _ in range(2):
         stage.collect()
         stage.place.store.day += 31
@@ -202,7 +202,7 @@ def collection_outlives_a_tomb(protocol: Protocol) -> None:
     slow.finish()
 
 
-def tomb_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
+def tombstone_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
     """BASE ends well after its discard has looked, and lends a chunk that is about to go."""
     stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "manifest")
@@ -221,13 +221,13 @@ def voided_session_is_repaired(protocol: Protocol) -> None:
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
     stage.collect(breaks_percent=100)
     stage.delete(BASE)
-    collection = stage.collection().until("DELETE", "chunk", BASE)
+    gc = stage.gc().until("DELETE", "chunk", BASE)
     new.finish()
     stage.repair()
-    collection.finish()
+    gc.finish()
 
 
-def base_is_sealed_after_its_discard_has_looked(protocol: Protocol) -> None:
+def base_is_committed_after_its_discard_has_looked(protocol: Protocol) -> None:
     stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "manifest")
     new = stage.writer(NEW, BASE).until("GET", "seal", BASE)
@@ -237,7 +237,7 @@ def base_is_sealed_after_its_discard_has_looked(protocol: Protocol) -> None:
     discarding.finish()
 
 
-def member_was_deleted_and_its_roll_is_not_copied_yet(protocol: Protocol) -> None:
+def member_was_deleted_and_its_deletion_record_is_not_copied_yet(protocol: Protocol) -> None:
     """BASE is on the roll, and has lent to LAST what it had from OLD."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
@@ -246,7 +246,7 @@ def member_was_deleted_and_its_roll_is_not_copied_yet(protocol: Protocol) -> Non
     copy = stage.half_copy(OLD)
     stage.back_up(LAST, BASE)
     stage.delete(BASE)
-    copy.place.store.put(Key("tomb", BASE), Tomb.ROLLED)
+    copy.place.store.put(Key("tomb", BASE), Tombstone.ROLLED)
     copy.collect()
 
 
@@ -289,7 +289,7 @@ def copy_in_use_is_copied_into_again(protocol: Protocol) -> None:
     copy.collect()
 
 
-def base_is_deleted_while_a_roll_is_made(protocol: Protocol) -> None:
+def base_is_deleted_while_a_deletion_record_is_made(protocol: Protocol) -> None:
     """LAST came when the manifests had been listed, and its base BASE has a tomb when the tombs are."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
@@ -303,7 +303,7 @@ def base_is_deleted_while_a_roll_is_made(protocol: Protocol) -> None:
     stage.collect()
 
 
-def backup_is_sealed_while_a_roll_is_made(protocol: Protocol) -> None:
+def backup_is_committed_while_a_deletion_record_is_made(protocol: Protocol) -> None:
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
@@ -345,36 +345,42 @@ def pack_of_a_base_is_lost(protocol: Protocol) -> None:
 Play = Callable[[Protocol], None]
 
 DIRECTED: tuple[tuple[Play, tuple[str, ...]], ...] = (
-    (intent_is_lost_and_put_again, ("intent_must_be_the_same_before_the_seal",)),
-    (intent_is_lost_and_put_again, ("intent_must_be_there_before_the_seal",)),
+    (intent_is_lost_and_put_again, ("intent_must_be_the_same_before_the_commit_record",)),
+    (intent_is_lost_and_put_again, ("intent_must_be_there_before_the_commit_record",)),
     (deleted_backup_is_discarded, ("discard_asks_who_was_deleted",)),
     (backup_below_a_patch_is_deleted, ("packs_are_live",)),
     (pack_of_a_base_is_lost, ("every_object_of_a_chunk_is_listed",)),
     (deletion_is_undone, ("existing_backups_are_live",)),
     (deletion_is_copied_halfway, ("interrupted_deletion_waits",)),
-    (member_of_a_roll_is_not_copied_yet, ("missing_member_keeps",)),
-    (member_of_a_roll_is_not_copied_yet, ("members_are_asked",)),
+    (member_of_a_deletion_record_is_not_copied_yet, ("missing_member_keeps",)),
+    (member_of_a_deletion_record_is_not_copied_yet, ("members_are_asked",)),
     (base_of_an_open_member_is_not_copied_yet, ("open_members_need_what_their_bases_name",)),
     (session_is_taken_for_dead_at_a_copy, ("void_waits",)),
     (backup_is_deleted_while_it_is_restored, ("pins_keep_deleted_backups",)),
-    (session_is_sealed_while_it_is_voided, ("void_is_create_only",)),
-    (session_is_sealed_while_it_is_discarded, ("discard_looks_for_a_seal",)),
-    (discard_outlives_its_tomb, ("discard_lists_chunks_first",)),
-    (collection_outlives_a_tomb, ("old_collection_ends",)),
-    (tomb_of_a_discarded_session_is_lost, ("tomb_is_looked_for_before_the_seal",)),
-    (voided_session_is_repaired, ("repair_asks_the_rolls",)),
+    (session_is_committed_while_it_is_voided, ("void_is_create_only",)),
+    (session_is_committed_while_it_is_discarded, ("discard_looks_for_a_commit_record",)),
+    (discard_outlives_its_tombstone, ("discard_lists_chunks_first",)),
+    (gc_outlives_a_tombstone, ("old_gc_ends",)),
+    (tombstone_of_a_discarded_session_is_lost, ("tombstone_is_looked_for_before_the_commit_record",)),
+    (voided_session_is_repaired, ("repair_asks_the_deletion_records",)),
     (
-        base_is_sealed_after_its_discard_has_looked,
-        ("tomb_is_looked_for_after_the_bases_seal", "tomb_is_looked_for_before_the_seal"),
+        base_is_committed_after_its_discard_has_looked,
+        ("tombstone_is_looked_for_after_the_bases_commit_record", "tombstone_is_looked_for_before_the_commit_record"),
     ),
-    (member_was_deleted_and_its_roll_is_not_copied_yet, ("deleted_member_keeps",)),
-    (backup_is_deleted_at_a_copy, ("members_of_older_rolls_stay",)),
+    (member_was_deleted_and_its_deletion_record_is_not_copied_yet, ("deleted_member_keeps",)),
+    (backup_is_deleted_at_a_copy, ("members_of_older_deletion_records_stay",)),
     (another_attempt_is_repaired_at_a_copy, ("unused_attempts_wait",)),
     (copy_in_use_is_copied_into_again, ("other_manifests_are_live",)),
-    (base_is_deleted_while_a_roll_is_made, ("tombs_are_listed_first", "other_manifests_are_live")),
-    (backup_is_sealed_while_a_roll_is_made, ("intents_are_read_before_manifests", "other_manifests_are_live")),
-    (tomb_is_lost_while_its_chunks_go, ("base_must_not_be_called_over", "deleted_backup_loses_its_seal")),
-    (deleted_base_lends_before_its_roll_is_there, ("base_must_have_no_tomb", "deleted_backup_loses_its_seal")),
+    (base_is_deleted_while_a_deletion_record_is_made, ("tombstones_are_listed_first", "other_manifests_are_live")),
+    (
+        backup_is_committed_while_a_deletion_record_is_made,
+        ("intents_are_read_before_manifests", "other_manifests_are_live"),
+    ),
+    (tombstone_is_lost_while_its_chunks_go, ("base_must_not_be_called_over", "deleted_backup_loses_its_commit_record")),
+    (
+        deleted_base_is_reused_before_its_deletion_record_is_there,
+        ("base_must_have_no_tombstone", "deleted_backup_loses_its_commit_record"),
+    ),
 )
 
 

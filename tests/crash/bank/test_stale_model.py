@@ -39,7 +39,7 @@ def base_of_an_unlisted_backup_is_deleted(stage, store):
     stage.collect()
 
 
-def roll_is_listed_before_its_tomb(stage, store):
+def deletion_record_is_listed_before_its_tombstone(stage, store):
     stage.back_up(BASE)
     with store.missing("tomb", "manifest", "intent", "chunk"):
         stage.back_up(NEW, BASE)
@@ -64,9 +64,9 @@ def backup_ends_long_after_its_base_was_deleted(stage, store):
     stage.collect(breaks_percent=100)
 
 
-def backup_ends_between_two_reads_of_a_collection(stage, store):
+def backup_ends_between_two_reads_of_a_gc(stage, store):
     writer = start_backup_whose_base_is_deleted(stage, store)
-    slow = stage.collection().until("GET", "manifest", BASE)
+    slow = stage.gc().until("GET", "manifest", BASE)
     writer.finish()
     stage.collect()
     slow.finish()
@@ -87,7 +87,7 @@ def back_up_through_base(stage, store):
     assert OLD in {chunk.session for chunk in store.manifest(NEW).names}
 
 
-def unlisted_backup_borrows_through_a_deleted_one(stage, store):
+def unlisted_backup_reuses_through_a_deleted_one(stage, store):
     settle_deletion_of_old(stage, store)
     back_up_through_base(stage, store)
     stage.delete(BASE)
@@ -102,9 +102,9 @@ def base_is_deleted_because_its_manifest_is_lost(stage, store):
     stage.collect()
 
 
-def collection_pauses_for_a_week(stage, store):
+def gc_pauses_for_a_week(stage, store):
     settle_deletion_of_old(stage, store)
-    slow = stage.collection().until("GET", "manifest", BASE)
+    slow = stage.gc().until("GET", "manifest", BASE)
     back_up_through_base(stage, store)
     stage.delete(BASE)
     store.day += SETTLING_DAYS
@@ -112,13 +112,13 @@ def collection_pauses_for_a_week(stage, store):
     slow.finish()
 
 
-def tomb_of_an_undeleted_backup_is_still_listed(stage, store):
+def tombstone_of_an_undeleted_backup_is_still_listed(stage, store):
     stage.back_up(BASE)
-    seal = store.get("seal", BASE)
+    commit_record = store.get("seal", BASE)
     stage.delete(BASE)
     store.day += SETTLING_DAYS
     with store.missing():
-        store.put(Key("seal", BASE), seal)
+        store.put(Key("seal", BASE), commit_record)
         store.delete(Key("tomb", BASE))
     stage.place.deleted.remove(BASE)
     stage.collect()
@@ -142,16 +142,16 @@ def late_manifest_is_repaired(stage, store):
 DIRECTED = {
     "deletion_frees_nothing": base_of_an_unlisted_backup_is_deleted,
     "deletions_must_settle": base_of_an_unlisted_backup_is_deleted,
-    "unlisted_tomb_is_recent": roll_is_listed_before_its_tomb,
+    "unlisted_tombstone_is_recent": deletion_record_is_listed_before_its_tombstone,
     "intents_are_closed": backup_ends_long_after_its_base_was_deleted,
     "intents_stay_until_settled": backup_ends_long_after_its_base_was_deleted,
     "intents_lead_to_manifests": backup_ends_long_after_its_base_was_deleted,
-    "running_backups_are_asked": backup_ends_between_two_reads_of_a_collection,
-    "recent_deletions_are_pinned": unlisted_backup_borrows_through_a_deleted_one,
+    "running_backups_are_asked": backup_ends_between_two_reads_of_a_gc,
+    "recent_deletions_are_pinned": unlisted_backup_reuses_through_a_deleted_one,
     "unreadable_recent_deletion_keeps": base_is_deleted_because_its_manifest_is_lost,
-    "plan_takes_a_day_at_most": collection_pauses_for_a_week,
-    "settled_tombs_are_read": tomb_of_an_undeleted_backup_is_still_listed,
-    "repair_reads_the_tombs_of_bases": late_manifest_is_repaired,
+    "plan_takes_a_day_at_most": gc_pauses_for_a_week,
+    "settled_tombstones_are_read": tombstone_of_an_undeleted_backup_is_still_listed,
+    "repair_reads_the_tombstones_of_bases": late_manifest_is_repaired,
 }
 
 

@@ -81,20 +81,20 @@ class WholeBank:
         geometry = Geometry(len(content), CHUNK, PART_ENTRIES, BLOCK * has_patches)
         session = SessionRef(site, backup_id)
         source = SourceIdentity(volume_id, "then", len(content), CHUNK, "image", None, None)
-        journal = Journal(self.store, session, 1, source, keys, most_entries=1, entry_bytes=geometry.entry_bytes)
+        journal = Journal(self.store, session, 1, source, keys, max_entries=1, entry_bytes=geometry.entry_bytes)
         writer = BackupWriter(self.store, session, volume_id, 1, geometry, keys, journal.note)
         intent = read_intent(self.store, site, backup_id)
         assert intent is not None
-        lenders = [open_base(self.store, ref, volume_id, geometry, keys) for ref in intent.bases]
-        lent = iter(lenders[0].lent()) if lenders and lenders[0] is not None else iter(())
+        providers = [open_base(self.store, ref, volume_id, geometry, keys) for ref in intent.bases]
+        reusable = iter(providers[0].reusable()) if providers and providers[0] is not None else iter(())
         envelope = Envelope(keys)
         if has_patches:
-            store_with_patches(writer, content, [lent])
+            store_with_patches(writer, content, [reusable])
         for index in () if has_patches else range(geometry.chunk_count):
             if ends == "half" and index == 2:
                 return
             plain = content[index * CHUNK : (index + 1) * CHUNK]
-            offer, allocation = next(lent, None), allocation_map(plain)
+            offer, allocation = next(reusable, None), allocation_map(plain)
             if not allocation:
                 writer.put_holes(index)
             elif offer is None or offer.entry.hash != envelope.digest(plain):
@@ -105,7 +105,7 @@ class WholeBank:
         about = replace(describe(content, backup_id=backup_id), site=site, volume_id=volume_id)
         writer.finish(about, bank.open().bank_id, 0, SourceHash(), None, intent.intent_id)
         if ends == "sealed":
-            bank.seal(site, backup_id, volume_id)
+            bank.commit(site, backup_id, volume_id)
             self.contents[(site, backup_id)] = content
             self.needs[(site, backup_id)] = set(self._chunks_of(site, backup_id))
 

@@ -34,27 +34,27 @@ from tests.environment.service import Service
 
 if TYPE_CHECKING:
     from tests.environment.openstack.site import OpenStackSite
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "barbican"
 DRIVERS = Path(__file__).with_name("drivers")
 PACKAGES = installation.Extra(NAME)
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_service(site) for site in rig.sites]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [_service(site) for site in test_env.sites]
 
 
-def before_start(rig: Rig) -> None:
-    for site in rig.sites:
+def before_start(test_env: RealEnvironment) -> None:
+    for site in test_env.sites:
         # Not `make_empty` by itself: a second `up` must find the secrets of the first.
-        databases.sql(rig, f"create database if not exists {NAME}_{site.letter}")
+        databases.sql(test_env, f"create database if not exists {NAME}_{site.letter}")
         site.render_settings()
 
 
-def after_start(rig: Rig) -> None:
+def after_start(test_env: RealEnvironment) -> None:
     """The encrypted type at both sites."""
-    for site in rig.sites:
+    for site in test_env.sites:
         if not site.encrypted_volumes.exists():
             site.encrypted_volumes.touch()
             if site.backend != "rbd":
@@ -79,12 +79,12 @@ def part() -> Part:
 def _service(site: OpenStackSite) -> Service:
     name = f"{site.name}.{NAME}"
     environment = service_environment(site)
-    modules = PACKAGES.folder(site.rig)
+    modules = PACKAGES.folder(site.test_env)
     return Service(
         name=name,
-        argv=(str(installation.folder(site.rig) / "bin" / "gunicorn"),),
+        argv=(str(installation.folder(site.test_env) / "bin" / "gunicorn"),),
         cwd=site.folder,
-        log=site.rig.log(name),
+        log=site.test_env.log(name),
         env={
             **environment,
             "PYTHONPATH": os.pathsep.join([environment["PYTHONPATH"], str(modules)]),

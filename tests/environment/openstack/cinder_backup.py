@@ -20,7 +20,7 @@ from tests.environment.service import Service
 
 if TYPE_CHECKING:
     from tests.environment.openstack.site import OpenStackSite
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "cinder-backup"
 BUCKET = "cinder-backup"
@@ -34,14 +34,14 @@ def service_name(site: str, compression: str) -> str:
     return f"site-{site}.{NAME}-{compression}"
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_service(site, compression) for site in rig.sites for compression in COMPRESSIONS]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [_service(site, compression) for site in test_env.sites for compression in COMPRESSIONS]
 
 
-def before_start(rig: Rig) -> None:
-    store = s3.store(rig, s3.chosen())
+def before_start(test_env: RealEnvironment) -> None:
+    store = s3.store(test_env, s3.chosen())
     store.make_bucket(BUCKET)
-    for site, compression in product(rig.sites, COMPRESSIONS):
+    for site, compression in product(test_env.sites, COMPRESSIONS):
         render(
             "cinder-backup.conf", _settings(site, compression),
             SITE=site.letter, COMPRESSION=compression, BUCKET=BUCKET, ENDPOINT=store.endpoint,
@@ -64,23 +64,23 @@ def part() -> Part:
 def _service(site: OpenStackSite, compression: str) -> Service:
     name = service_name(site.letter, compression)
     environment = service_environment(site)
-    modules = os.pathsep.join([environment["PYTHONPATH"], str(PACKAGES.folder(site.rig))])
+    modules = os.pathsep.join([environment["PYTHONPATH"], str(PACKAGES.folder(site.test_env))])
 
     def ready() -> bool:
-        began = site.rig.supervisor.started_at(name)
+        began = site.test_env.supervisor.started_at(name)
         host = f"rig-{site.letter}-{compression}"
         return began is not None and fresh_service(site, NAME, began, host)
 
     return Service(
         name=name,
         argv=(
-            str(installation.folder(site.rig) / "bin" / NAME),
+            str(installation.folder(site.test_env) / "bin" / NAME),
             *("--config-file", str(site.settings("cinder"))),
             *("--config-file", str(_settings(site, compression))),
-            *("--log-file", str(site.rig.log(f"{name}.app"))),
+            *("--log-file", str(site.test_env.log(f"{name}.app"))),
         ),
         cwd=site.folder,
-        log=site.rig.log(name),
+        log=site.test_env.log(name),
         env={**environment, "PYTHONPATH": modules},
         ready=ready,
         ready_timeout_seconds=READY_TIMEOUT_SECONDS,

@@ -13,7 +13,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 RABBITMQ_USER = "rig"
 RABBITMQ_PASSWORD = "rig"
@@ -22,66 +22,66 @@ VHOSTS = ("a", "b", "z")
 """One for each site."""
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_mariadb(rig), _epmd(rig), _rabbitmq(rig)]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [_mariadb(test_env), _epmd(test_env), _rabbitmq(test_env)]
 
 
-def database_url(rig: Rig, database: str) -> str:
+def database_url(test_env: RealEnvironment, database: str) -> str:
     """How a service of OpenStack reaches a database."""
-    port = rig.ports["mariadb"]
+    port = test_env.ports["mariadb"]
     return f"mysql+pymysql://root@{LOOPBACK}:{port}/{database}?charset=utf8mb4"
 
 
-def transport_url(rig: Rig, site: str) -> str:
+def transport_url(test_env: RealEnvironment, site: str) -> str:
     """How a site's Cinder services reach each other."""
-    port = rig.ports["rabbitmq"]
+    port = test_env.ports["rabbitmq"]
     return f"rabbit://{RABBITMQ_USER}:{RABBITMQ_PASSWORD}@{LOOPBACK}:{port}/{site}"
 
 
-def sql(rig: Rig, statement: str) -> str:
+def sql(test_env: RealEnvironment, statement: str) -> str:
     """Runs a statement as the database's root."""
-    return run("mariadb", *_client(rig), "--execute", statement)
+    return run("mariadb", *_client(test_env), "--execute", statement)
 
 
-def has_rows(rig: Rig, selection: str) -> bool:
+def has_rows(test_env: RealEnvironment, selection: str) -> bool:
     """`selection` is what follows `from`. False also if the database does not answer."""
     try:
-        return bool(sql(rig, f"select 1 from {selection}"))
+        return bool(sql(test_env, f"select 1 from {selection}"))
     except CommandFailed:
         return False
 
 
-def load(rig: Rig, database: str, dump: Path) -> None:
+def load(test_env: RealEnvironment, database: str, dump: Path) -> None:
     """Makes the database anew from a dump."""
-    make_empty(rig, database)
-    run("mariadb", *_client(rig), database, stdin=dump)
+    make_empty(test_env, database)
+    run("mariadb", *_client(test_env), database, stdin=dump)
 
 
-def make_empty(rig: Rig, database: str) -> None:
-    sql(rig, f"drop database if exists {database};create database {database} character set utf8mb4")
+def make_empty(test_env: RealEnvironment, database: str) -> None:
+    sql(test_env, f"drop database if exists {database};create database {database} character set utf8mb4")
 
 
-def dump(rig: Rig, database: str, path: Path) -> None:
+def dump(test_env: RealEnvironment, database: str, path: Path) -> None:
     """Writes the database's dump to a new file."""
     # --skip-lock-tables: nothing else writes, and locking costs a second.
-    run("mariadb-dump", *_client(rig), "--skip-lock-tables", f"--result-file={path}", database)
+    run("mariadb-dump", *_client(test_env), "--skip-lock-tables", f"--result-file={path}", database)
 
 
-def before_start(rig: Rig) -> None:
-    _make_mariadb(rig)
-    _write_rabbitmq_settings(rig)
+def before_start(test_env: RealEnvironment) -> None:
+    _make_mariadb(test_env)
+    _write_rabbitmq_settings(test_env)
 
 
-def _client(rig: Rig) -> list[str]:
-    return ["--no-defaults", "--user=root", f"--socket={_mariadb_folder(rig) / 'socket'}"]
+def _client(test_env: RealEnvironment) -> list[str]:
+    return ["--no-defaults", "--user=root", f"--socket={_mariadb_folder(test_env) / 'socket'}"]
 
 
-def _mariadb_folder(rig: Rig) -> Path:
-    return rig.state / "mariadb"
+def _mariadb_folder(test_env: RealEnvironment) -> Path:
+    return test_env.state / "mariadb"
 
 
-def _make_mariadb(rig: Rig) -> None:
-    data = _mariadb_folder(rig) / "data"
+def _make_mariadb(test_env: RealEnvironment) -> None:
+    data = _mariadb_folder(test_env) / "data"
     if data.exists():
         return
     # A killed `up` may leave the script's server at work, so never in the same folder again.
@@ -94,8 +94,8 @@ def _make_mariadb(rig: Rig) -> None:
     aside.rename(data)
 
 
-def _mariadb(rig: Rig) -> Service:
-    folder = _mariadb_folder(rig)
+def _mariadb(test_env: RealEnvironment) -> Service:
+    folder = _mariadb_folder(test_env)
     # The rig's data is worth nothing after a power cut, so no write waits for the disk.
     unsafe_but_quick = (
         "--innodb-flush-log-at-trx-commit=0",
@@ -113,7 +113,7 @@ def _mariadb(rig: Rig) -> Service:
             f"--socket={folder / 'socket'}",
             f"--pid-file={folder / 'pid'}",
             f"--bind-address={LOOPBACK}",
-            f"--port={rig.ports['mariadb']}",
+            f"--port={test_env.ports['mariadb']}",
             "--skip-name-resolve",
             "--innodb-buffer-pool-size=128M",
             "--max-connections=500",
@@ -122,35 +122,35 @@ def _mariadb(rig: Rig) -> Service:
             *unsafe_but_quick,
         ),
         cwd=folder,
-        log=rig.log("mariadb"),
-        ports=(rig.ports["mariadb"],),
-        ready=lambda: succeeds("mariadb", *_client(rig), "--execute", "select 1"),
+        log=test_env.log("mariadb"),
+        ports=(test_env.ports["mariadb"],),
+        ready=lambda: succeeds("mariadb", *_client(test_env), "--execute", "select 1"),
         stop_timeout_seconds=15,
     )
 
 
-def _rabbitmq_folder(rig: Rig) -> Path:
-    return rig.state / "rabbitmq"
+def _rabbitmq_folder(test_env: RealEnvironment) -> Path:
+    return test_env.state / "rabbitmq"
 
 
-def _epmd(rig: Rig) -> Service:
+def _epmd(test_env: RealEnvironment) -> Service:
     """Erlang's port mapper. RabbitMQ would start one itself, which then belongs to nobody."""
-    port = rig.ports["rabbitmq-epmd"]
+    port = test_env.ports["rabbitmq-epmd"]
     return Service(
         name="rabbitmq-epmd",
         argv=("epmd", "-address", LOOPBACK, "-port", str(port)),
-        cwd=_rabbitmq_folder(rig),
-        log=rig.log("rabbitmq-epmd"),
+        cwd=_rabbitmq_folder(test_env),
+        log=test_env.log("rabbitmq-epmd"),
         ports=(port,),
         ready=lambda: answers(port) is not None,
         ready_timeout_seconds=120,
     )
 
 
-def _write_rabbitmq_settings(rig: Rig) -> None:
-    folder = _rabbitmq_folder(rig)
+def _write_rabbitmq_settings(test_env: RealEnvironment) -> None:
+    folder = _rabbitmq_folder(test_env)
     folder.mkdir(parents=True, exist_ok=True)
-    render("rabbitmq.conf", folder / "rabbitmq.conf", PORT=rig.ports["rabbitmq"], FOLDER=folder)
+    render("rabbitmq.conf", folder / "rabbitmq.conf", PORT=test_env.ports["rabbitmq"], FOLDER=folder)
     (folder / "plugins").write_text("[].")
     user = {"name": RABBITMQ_USER, "password": RABBITMQ_PASSWORD, "tags": "administrator"}
     everything = {"configure": ".*", "write": ".*", "read": ".*"}
@@ -162,15 +162,15 @@ def _write_rabbitmq_settings(rig: Rig) -> None:
     (folder / "definitions.json").write_text(json.dumps(definitions))
 
 
-def _rabbitmq(rig: Rig) -> Service:
-    folder = _rabbitmq_folder(rig)
-    port = rig.ports["rabbitmq"]
+def _rabbitmq(test_env: RealEnvironment) -> Service:
+    folder = _rabbitmq_folder(test_env)
+    port = test_env.ports["rabbitmq"]
     return Service(
         name="rabbitmq",
         # Debian's wrapper in /usr/sbin changes to the user rabbitmq; this one runs as we do.
         argv=("/usr/lib/rabbitmq/bin/rabbitmq-server",),
         cwd=folder,
-        log=rig.log("rabbitmq"),
+        log=test_env.log("rabbitmq"),
         env={
             "HOME": str(folder),
             "RABBITMQ_NODENAME": "rig@localhost",
@@ -179,13 +179,13 @@ def _rabbitmq(rig: Rig) -> Service:
             "RABBITMQ_LOG_BASE": str(folder / "log"),
             "RABBITMQ_ENABLED_PLUGINS_FILE": str(folder / "plugins"),
             "RABBITMQ_CONF_ENV_FILE": str(folder / "none"),
-            "RABBITMQ_DIST_PORT": str(rig.ports["rabbitmq-distribution"]),
+            "RABBITMQ_DIST_PORT": str(test_env.ports["rabbitmq-distribution"]),
             "ERL_EPMD_ADDRESS": LOOPBACK,
-            "ERL_EPMD_PORT": str(rig.ports["rabbitmq-epmd"]),
+            "ERL_EPMD_PORT": str(test_env.ports["rabbitmq-epmd"]),
             # One scheduler that does not spin: an idle Erlang otherwise takes a tenth of a core.
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": ("+S 1:1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"),
         },
-        ports=(port, rig.ports["rabbitmq-distribution"]),
+        ports=(port, test_env.ports["rabbitmq-distribution"]),
         ready=lambda: bool(answers(port, b"AMQP\x00\x00\x09\x01")),
         stop_signal=signal.SIGTERM,
         stop_timeout_seconds=10,

@@ -24,7 +24,7 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "hypervisor"
 FLAVOR_ID = "guest"
@@ -43,30 +43,30 @@ rbd_secret_uuid = {uuid}
 """
 
 
-def announce(rig: Rig) -> list[str]:
+def announce(test_env: RealEnvironment) -> list[str]:
     lacking = apt.missing(PACKAGES)
     return [f"Debian packages: {' '.join(lacking)}"] if lacking else []
 
 
-def before_start(rig: Rig) -> None:
-    apt.ensure(rig, PACKAGES)
-    for site in rig.sites:
+def before_start(test_env: RealEnvironment) -> None:
+    apt.ensure(test_env, PACKAGES)
+    for site in test_env.sites:
         folder, host = site.folder / NAME, f"libvirt-{site.letter}"
         site.fill("hypervisor.conf", folder / "hypervisor.conf", HOST=host, FOLDER=folder)
         # A copy, because Nova would take the other host's compute_id from the folder of the original.
         shutil.copy(site.folder / nova.NAME / "nova.conf", folder)
         (folder / "instances").mkdir(exist_ok=True)
         _link_binding(folder / "python")
-        if ceph.wanted(rig):
-            _write_ceph_secret(rig, folder / "etc/secrets")
+        if ceph.wanted(test_env):
+            _write_ceph_secret(test_env, folder / "etc/secrets")
         databases.sql(
-            rig, f"insert ignore into nova_api_{site.letter}.host_mappings (cell_id, host) values (2, '{host}')"
+            test_env, f"insert ignore into nova_api_{site.letter}.host_mappings (cell_id, host) values (2, '{host}')"
         )
         _create_flavor(site)
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_compute(site) for site in rig.sites]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [_compute(site) for site in test_env.sites]
 
 
 def part() -> Part:
@@ -76,12 +76,14 @@ def part() -> Part:
 @contextmanager
 def root_disks_on_ceph(site: OpenStackSite) -> Iterator[None]:
     """Inside, new root disks at this site are RBD images. The host restarts before and after, so it must be empty."""
-    ceph.make_pool(site.rig, ROOT_DISK_POOL)
-    uuid, _key = ceph.admin_secret(site.rig)
+    ceph.make_pool(site.test_env, ROOT_DISK_POOL)
+    uuid, _key = ceph.admin_secret(site.test_env)
     settings = site.folder / NAME / "hypervisor.conf"
     usual = settings.read_text()
     try:
-        settings.write_text(usual + ON_CEPH.format(pool=ROOT_DISK_POOL, settings=ceph.settings(site.rig), uuid=uuid))
+        settings.write_text(
+            usual + ON_CEPH.format(pool=ROOT_DISK_POOL, settings=ceph.settings(site.test_env), uuid=uuid)
+        )
         _restart(site)
         yield
     finally:
@@ -98,11 +100,11 @@ def remove_taps(state: Path) -> None:
 
 def _restart(site: OpenStackSite) -> None:
     name = _compute(site).name
-    site.rig.supervisor.stop(name)
+    site.test_env.supervisor.stop(name)
     # The host counts as ready once it has reported the trait.
     forget = f"delete from resource_provider_traits where trait_id = (select id from traits where name = '{TRAIT}')"
-    databases.sql(site.rig, f"use placement_{site.letter}; {forget}")
-    site.rig.supervisor.restart(name)
+    databases.sql(site.test_env, f"use placement_{site.letter}; {forget}")
+    site.test_env.supervisor.restart(name)
 
 
 def _link_binding(folder: Path) -> None:
@@ -113,9 +115,9 @@ def _link_binding(folder: Path) -> None:
             (folder / module.name).symlink_to(module)
 
 
-def _write_ceph_secret(rig: Rig, folder: Path) -> None:
+def _write_ceph_secret(test_env: RealEnvironment, folder: Path) -> None:
     """Cinder tells Nova to use the libvirt secret whose UUID is the ID of the Ceph cluster."""
-    uuid, key = ceph.admin_secret(rig)
+    uuid, key = ceph.admin_secret(test_env)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / f"{uuid}.xml").write_text(SECRET.format(uuid=uuid))
     (folder / f"{uuid}.base64").write_text(key)
@@ -135,7 +137,7 @@ def _compute(site: OpenStackSite) -> Service:
     folder, name, placement = site.folder / NAME, f"{site.name}.{NAME}", f"placement_{site.letter}"
     reported = f"{placement}.resource_provider_traits join {placement}.traits on id = trait_id where name = '{TRAIT}'"
     usual = nova.daemon(site, "nova-compute", reported)
-    command = (installation.program(site.rig, "python"), DRIVERS / "rig_libvirt.py")
+    command = (installation.program(site.test_env, "python"), DRIVERS / "rig_libvirt.py")
     settings = (f"--config-file={folder / each}" for each in ("nova.conf", "hypervisor.conf"))
     unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
     return replace(
@@ -143,7 +145,7 @@ def _compute(site: OpenStackSite) -> Service:
         name=name,
         argv=(*unshare, str(Path(__file__).with_suffix(".sh")), *map(str, command), *settings),
         cwd=folder,
-        log=site.rig.log(name),
+        log=site.test_env.log(name),
         env={**usual.env, "PYTHONPATH": f"{usual.env['PYTHONPATH']}{os.pathsep}{folder / 'python'}"},
         in_namespace=True,  # for mount.nfs
     )

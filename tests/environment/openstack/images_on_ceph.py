@@ -26,7 +26,7 @@ def images_on_ceph(site: OpenStackSite, clone_format: int) -> Iterator[None]:
     if site.backend != "rbd":
         raise ValueError(f"{site.name} has its volumes on {site.backend}, not on Ceph")
     pool = ceph.image_pool(site.letter)
-    ceph.make_pool(site.rig, pool)
+    ceph.make_pool(site.test_env, pool)
     set_clone_format(site, clone_format)
     try:
         site.set_options(
@@ -37,7 +37,7 @@ def images_on_ceph(site: OpenStackSite, clone_format: int) -> Iterator[None]:
                 "ceph": {
                     "rbd_store_pool": pool,
                     "rbd_store_user": "admin",
-                    "rbd_store_ceph_conf": str(ceph.settings(site.rig)),
+                    "rbd_store_ceph_conf": str(ceph.settings(site.test_env)),
                 },
             },
         )
@@ -50,13 +50,13 @@ def images_on_ceph(site: OpenStackSite, clone_format: int) -> Iterator[None]:
 def empty_trash(site: OpenStackSite) -> None:
     """Frees what Glance has put into Ceph's trash, which nobody else does: not Glance, nor Cinder when the
     last clone goes. CommandFailed when one of it still has clones."""
-    ceph.empty_trash(site.rig, ceph.image_pool(site.letter))
+    ceph.empty_trash(site.test_env, ceph.image_pool(site.letter))
 
 
 def parent_of(site: OpenStackSite, volume_id: str) -> str:
     """The `pool/image@snapshot` that a volume on RBD is a clone of; empty when it is none."""
-    return ceph.rbd_parent(site.rig, ceph.pool(site.letter), f"volume-{volume_id}")
+    return ceph.rbd_parent(site.test_env, ceph.pool(site.letter), f"volume-{volume_id}")
 
 
 def set_clone_format(site: OpenStackSite, clone_format: int) -> None:
-    ceph.ceph(site.rig, "osd", "set-require-min-compat-client", CLIENTS[clone_format])
+    ceph.ceph(site.test_env, "osd", "set-require-min-compat-client", CLIENTS[clone_format])

@@ -17,7 +17,7 @@ from tests.environment.locks import exclusive
 from tests.environment.part import Environment, Part
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 LOCK_FILE = Path(__file__).with_name("requirements.lock")
 # Debian 12 has its rbd and rados modules for this version only.from tests import bootstrap
@@ -57,43 +57,43 @@ def key() -> str:
     return hashlib.sha256(made_of).hexdigest()[:16]
 
 
-def folder(rig: Rig) -> Path:
+def folder(test_env: RealEnvironment) -> Path:
     """Where the environment of this rig is: chosen by its last `up`, whatever PATH says later."""
-    chosen = _link(rig)
-    return Path(os.readlink(chosen)) if chosen.is_symlink() else _newest(rig)
+    chosen = _link(test_env)
+    return Path(os.readlink(chosen)) if chosen.is_symlink() else _newest(test_env)
 
 
-def _newest(rig: Rig) -> Path:
-    return rig.cache / "openstack" / key()
+def _newest(test_env: RealEnvironment) -> Path:
+    return test_env.cache / "openstack" / key()
 
 
-def _link(rig: Rig) -> Path:
-    return rig.state / "openstack-packages"
+def _link(test_env: RealEnvironment) -> Path:
+    return test_env.state / "openstack-packages"
 
 
-def program(rig: Rig, name: str) -> Path:
+def program(test_env: RealEnvironment, name: str) -> Path:
     """The path of a command of the environment."""
-    return folder(rig) / "bin" / name
+    return folder(test_env) / "bin" / name
 
 
-def prepare(rig: Rig) -> None:
+def prepare(test_env: RealEnvironment) -> None:
     """Makes the environment unless it is there. A half made one has no mark and is made again.
 
     It cannot be made aside and renamed: its scripts name their interpreter by its full path.
     """
-    where = _newest(rig)
+    where = _newest(test_env)
     if not _complete(where).exists():
-        _make(rig, where)
-    _replace_link(_link(rig), where)
-    _replace_link(rig.state / "bin" / "openstack", where / "bin" / "openstack")
+        _make(test_env, where)
+    _replace_link(_link(test_env), where)
+    _replace_link(test_env.state / "bin" / "openstack", where / "bin" / "openstack")
 
 
-def _make(rig: Rig, where: Path) -> None:
-    with exclusive(where.with_name(f"{where.name}.lock"), "OpenStack's packages", rig.say):
+def _make(test_env: RealEnvironment, where: Path) -> None:
+    with exclusive(where.with_name(f"{where.name}.lock"), "OpenStack's packages", test_env.say):
         if _complete(where).exists():
             return
         began = time.monotonic()
-        rig.say("installing Keystone, Glance and Cinder from PyPI (once per machine)")
+        test_env.say("installing Keystone, Glance and Cinder from PyPI (once per machine)")
         shutil.rmtree(where, ignore_errors=True)
         found = find_python()
         assert found is not None, "key() has looked for it"
@@ -106,7 +106,7 @@ def _make(rig: Rig, where: Path) -> None:
             timeout_seconds=900,
         )  # fmt: skip
         _complete(where).touch()
-        rig.say(f"Keystone, Glance and Cinder are installed ({time.monotonic() - began:.0f} s)")
+        test_env.say(f"Keystone, Glance and Cinder are installed ({time.monotonic() - began:.0f} s)")
 
 
 @dataclass(frozen=True)
@@ -115,21 +115,21 @@ class Extra:
 
     name: str
 
-    def folder(self, rig: Rig) -> Path:
+    def folder(self, test_env: RealEnvironment) -> Path:
         made_of = self._lock_file.read_bytes() + repr(find_python()).encode()
-        return rig.cache / self.name / hashlib.sha256(made_of).hexdigest()[:16]
+        return test_env.cache / self.name / hashlib.sha256(made_of).hexdigest()[:16]
 
-    def announce(self, rig: Rig) -> list[str]:
-        where = self.folder(rig)
+    def announce(self, test_env: RealEnvironment) -> list[str]:
+        where = self.folder(test_env)
         return [] if _complete(where).exists() else [f"the packages of {self.name} from PyPI, into {where}"]
 
-    def install(self, rig: Rig) -> None:
+    def install(self, test_env: RealEnvironment) -> None:
         """Install into the cache, unless it is there."""
-        where = self.folder(rig)
-        with exclusive(where.with_name(f"{where.name}.lock"), self.name, rig.say):
+        where = self.folder(test_env)
+        with exclusive(where.with_name(f"{where.name}.lock"), self.name, test_env.say):
             if _complete(where).exists():
                 return
-            rig.say(f"installing the packages of {self.name} from PyPI (once per machine)")
+            test_env.say(f"installing the packages of {self.name} from PyPI (once per machine)")
             found = find_python()
             assert found is not None, "preflight has looked for it"
             run(
@@ -161,8 +161,8 @@ def _replace_link(link: Path, target: Path) -> None:
     os.replace(aside, link)
 
 
-def announce(rig: Rig) -> list[str]:
-    where = _newest(rig)
+def announce(test_env: RealEnvironment) -> list[str]:
+    where = _newest(test_env)
     if _complete(where).exists():
         return []
     return [f"Keystone, Glance and Cinder from PyPI, 1 minute, 0.5 GiB, into {where}"]
@@ -172,8 +172,8 @@ def _complete(where: Path) -> Path:
     return where / ".complete"
 
 
-def environment(rig: Rig) -> Environment:
-    return {"OPENSTACK": (str(rig.state / "bin" / "openstack"), "OpenStack's own command line")}
+def environment(test_env: RealEnvironment) -> Environment:
+    return {"OPENSTACK": (str(test_env.state / "bin" / "openstack"), "OpenStack's own command line")}
 
 
 def part() -> Part:

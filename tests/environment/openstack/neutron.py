@@ -18,33 +18,35 @@ from tests.environment.part import Part
 from tests.environment.service import Service
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "neutron"
 PACKAGES = installation.Extra(NAME)
 
 
-def before_start(rig: Rig) -> None:
-    for site in rig.sites:
+def before_start(test_env: RealEnvironment) -> None:
+    for site in test_env.sites:
         settings = site.folder / NAME / "neutron.conf"
-        database = databases.database_url(rig, schemas.database(NAME, site.letter))
-        site.fill(settings.name, settings, PACKAGES=PACKAGES.folder(rig), NEUTRON_DATABASE=database)
+        database = databases.database_url(test_env, schemas.database(NAME, site.letter))
+        site.fill(settings.name, settings, PACKAGES=PACKAGES.folder(test_env), NEUTRON_DATABASE=database)
         _register_driver(site)
         loaded = site.folder / NAME / "tables.loaded"
         if not loaded.exists():
-            manage = PACKAGES.folder(rig) / "bin" / "neutron-db-manage"
-            words = (installation.program(rig, "python"), manage, "--config-file", settings, "upgrade", "heads")
-            schemas.create(rig, site.letter, PACKAGES.folder(rig).name, {NAME: [*map(str, words)]}, _environment(site))
+            manage = PACKAGES.folder(test_env) / "bin" / "neutron-db-manage"
+            words = (installation.program(test_env, "python"), manage, "--config-file", settings, "upgrade", "heads")
+            schemas.create(
+                test_env, site.letter, PACKAGES.folder(test_env).name, {NAME: [*map(str, words)]}, _environment(site)
+            )
             loaded.touch()
-        rig.supervisor.stop(stand_in(site).name)
+        test_env.supervisor.stop(stand_in(site).name)
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_api(site) for site in rig.sites]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [_api(site) for site in test_env.sites]
 
 
-def after_start(rig: Rig) -> None:
-    for site in rig.sites:
+def after_start(test_env: RealEnvironment) -> None:
+    for site in test_env.sites:
         seed.add_to_catalog(site, NAME, "network", _url(site))
 
 
@@ -59,7 +61,7 @@ def stand_in(site: OpenStackSite) -> Service:
         name=name,
         argv=(sys.executable, "-m", "http.server", "--bind", "127.0.0.1", str(site.port(NAME))),
         cwd=site.folder / "no-networks",
-        log=site.rig.log(name),
+        log=site.test_env.log(name),
         ports=(site.port(NAME),),
         ready=lambda: loopback.answers(f"{_url(site)}/v2.0/ports"),
     )
@@ -67,15 +69,15 @@ def stand_in(site: OpenStackSite) -> Service:
 
 def ensure_answers(site: OpenStackSite) -> None:
     """Start the stand-in, unless the real Neutron runs."""
-    if site.rig.supervisor.is_running(_api(site).name):
+    if site.test_env.supervisor.is_running(_api(site).name):
         return
     service = stand_in(site)
     lists = service.cwd / "v2.0"
     lists.mkdir(parents=True, exist_ok=True)
     for kind in ("ports", "networks", "extensions", "security-groups", "floatingips"):
         (lists / kind).write_text(json.dumps({kind.replace("-", "_"): []}))
-    site.rig.supervisor.start(service.name)
-    site.rig.wait_ready(service.name)
+    site.test_env.supervisor.start(service.name)
+    site.test_env.wait_ready(service.name)
 
 
 def _url(site: OpenStackSite) -> str:
@@ -94,7 +96,7 @@ def _environment(site: OpenStackSite) -> dict[str, str]:
     folder = site.folder / NAME
     return {
         **service_environment(site),
-        "PYTHONPATH": os.pathsep.join(map(str, (DRIVERS, PACKAGES.folder(site.rig), folder / "python"))),
+        "PYTHONPATH": os.pathsep.join(map(str, (DRIVERS, PACKAGES.folder(site.test_env), folder / "python"))),
         "OS_NEUTRON_CONFIG_DIR": str(folder),
         "OS_NEUTRON_CONFIG_FILES": "neutron.conf",
         "TMPDIR": str(folder),  # each start leaves files there

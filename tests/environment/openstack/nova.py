@@ -24,7 +24,7 @@ from tests.environment.paths import CLONE
 from tests.environment.service import Service, ServiceFailed
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "nova"
 FLAVOR_ID = "rig"
@@ -66,17 +66,17 @@ def remove_disks(state: Path) -> None:
         disks.remove(device)
 
 
-def announce(rig: Rig) -> list[str]:
+def announce(test_env: RealEnvironment) -> list[str]:
     lacking = apt.missing(QEMU)
-    return PACKAGES.announce(rig) + ([f"Debian packages: {' '.join(lacking)}"] if lacking else [])
+    return PACKAGES.announce(test_env) + ([f"Debian packages: {' '.join(lacking)}"] if lacking else [])
 
 
-def before_start(rig: Rig) -> None:
-    apt.ensure(rig, QEMU)
-    for site in rig.sites:
+def before_start(test_env: RealEnvironment) -> None:
+    apt.ensure(test_env, QEMU)
+    for site in test_env.sites:
         for name in ("nova.conf", "placement.conf"):
             site.fill(
-                "nova.conf", site.folder / NAME / name, PACKAGES=PACKAGES.folder(rig),
+                "nova.conf", site.folder / NAME / name, PACKAGES=PACKAGES.folder(test_env),
                 PLACEMENT_PORT=site.port("placement"), NEUTRON_PORT=site.port(neutron.NAME),
                 **{f"{each.upper()}_DATABASE": _database_url(site, each) for each in SYNC},
             )  # fmt: skip
@@ -86,20 +86,20 @@ def before_start(rig: Rig) -> None:
             loaded.touch()
 
 
-def services(rig: Rig) -> list[Service]:
-    return [*map(neutron.stand_in, rig.sites), *chain.from_iterable(_steps(rig))]
+def services(test_env: RealEnvironment) -> list[Service]:
+    return [*map(neutron.stand_in, test_env.sites), *chain.from_iterable(_steps(test_env))]
 
 
-def start(rig: Rig) -> None:
-    for site in rig.sites:
+def start(test_env: RealEnvironment) -> None:
+    for site in test_env.sites:
         neutron.ensure_answers(site)
-    for step in _steps(rig):
-        start_all(rig, step)
+    for step in _steps(test_env):
+        start_all(test_env, step)
 
 
-def after_start(rig: Rig) -> None:
+def after_start(test_env: RealEnvironment) -> None:
     """Create the flavor and the image."""
-    for site in rig.sites:
+    for site in test_env.sites:
         flavors, images = f"{site.compute_url}/flavors", f"{site.image_url}/v2/images"
         if not site.admin.call("GET", flavors)["flavors"]:
             flavor = {"id": FLAVOR_ID, "name": FLAVOR_ID, "ram": 64, "vcpus": 1, "disk": 1}
@@ -118,29 +118,29 @@ def part() -> Part:
 
 
 def _create_databases(site: OpenStackSite) -> None:
-    rig, letter = site.rig, site.letter
+    test_env, letter = site.test_env, site.letter
     commands = {name: (*_command(site, program), *words) for name, (program, *words) in SYNC.items()}
-    dumps = schemas.create(rig, letter, PACKAGES.folder(rig).name, commands, _environment(site))
-    databases.load(rig, schemas.database("nova_cell0", letter), dumps["nova"])
+    dumps = schemas.create(test_env, letter, PACKAGES.folder(test_env).name, commands, _environment(site))
+    databases.load(test_env, schemas.database("nova_cell0", letter), dumps["nova"])
     # `nova-manage cell_v2` writes the same rows, but takes seconds for each.
     databases.sql(
-        rig,
+        test_env,
         f"""use nova_api_{letter};
         insert into cell_mappings (id, uuid, name, transport_url, database_connection, disabled) values
           (1, '{UUID(int=0)}', 'cell0', 'none:///', '{_database_url(site, "nova_cell0")}', 0),
-          (2, uuid(), 'cell1', '{databases.transport_url(rig, letter)}', '{_database_url(site, "nova")}', 0);
+          (2, uuid(), 'cell1', '{databases.transport_url(test_env, letter)}', '{_database_url(site, "nova")}', 0);
         insert into host_mappings (cell_id, host) values (2, 'rig-{letter}')""",
     )
 
 
 def _database_url(site: OpenStackSite, name: str) -> str:
-    return databases.database_url(site.rig, schemas.database(name, site.letter))
+    return databases.database_url(site.test_env, schemas.database(name, site.letter))
 
 
-def _steps(rig: Rig) -> list[list[Service]]:
+def _steps(test_env: RealEnvironment) -> list[list[Service]]:
     """Nova's daemons end if they find no Placement, and nova-compute waits long if it finds no conductor."""
     first, second, third = [], [], []
-    for site in rig.sites:
+    for site in test_env.sites:
         registered = f"nova_{site.letter}.services where topic ="
         first.append(_api(site, "placement", "placement.wsgi.api"))
         second.append(daemon(site, "nova-conductor", f"{registered} 'conductor'"))
@@ -153,7 +153,7 @@ def _steps(rig: Rig) -> list[list[Service]]:
 
 
 def _environment(site: OpenStackSite) -> dict[str, str]:
-    packages = PACKAGES.folder(site.rig)
+    packages = PACKAGES.folder(site.test_env)
     return {
         **service_environment(site),
         "PYTHONPATH": os.pathsep.join(map(str, (DRIVERS, packages, CLONE))),
@@ -161,12 +161,12 @@ def _environment(site: OpenStackSite) -> dict[str, str]:
         "OS_NOVA_CONFIG_DIR": str(site.folder / NAME),
         "OS_NOVA_CONFIG_FILES": f"{packages}/etc/nova/api-paste.ini;nova.conf",
         "OS_PLACEMENT_CONFIG_DIR": str(site.folder / NAME),
-        "CEPH_CONF": str(ceph.settings(site.rig)),
+        "CEPH_CONF": str(ceph.settings(site.test_env)),
     }
 
 
 def _command(site: OpenStackSite, program: str | Path) -> tuple[str, ...]:
-    python, script = installation.program(site.rig, "python"), PACKAGES.folder(site.rig) / "bin" / program
+    python, script = installation.program(site.test_env, "python"), PACKAGES.folder(site.test_env) / "bin" / program
     return str(python), str(script), "--config-file", str(site.folder / NAME / "nova.conf")
 
 
@@ -186,9 +186,9 @@ def daemon(site: OpenStackSite, program: str, rows_when_ready: str) -> Service:
         name=name,
         argv=_command(site, program),
         cwd=site.folder,
-        log=site.rig.log(name),
+        log=site.test_env.log(name),
         env=_environment(site),
-        ready=lambda: databases.has_rows(site.rig, rows_when_ready),
+        ready=lambda: databases.has_rows(site.test_env, rows_when_ready),
         ready_timeout_seconds=READY_TIMEOUT_SECONDS,
         stop_timeout_seconds=2,
     )

@@ -45,7 +45,7 @@ def bootstrap(site: OpenStackSite) -> None:
 def identity(site: OpenStackSite) -> None:
     """Service users, catalogue, and the projects with a user and an application credential each."""
     _service_users(site)
-    _catalogue(site)
+    _catalog(site)
     credentials = {name: _project(site, name) for name in PROJECTS[site.letter]}
     path = site.folder / CREDENTIALS
     aside = path.with_name(f"{path.name}.new")
@@ -137,7 +137,7 @@ def _service_users(site: OpenStackSite) -> None:
             _grant(site, project["id"], user["id"], role_id)
 
 
-def _catalogue(site: OpenStackSite) -> None:
+def _catalog(site: OpenStackSite) -> None:
     add_to_catalog(site, "glance", "image", site.image_url)
     add_to_catalog(site, "cinder", *site.volume_service)
     # Nobody listens there until `up --only barbican`.

@@ -17,7 +17,7 @@ from tests.environment.openstack.template import render
 from tests.environment.part import Environment, Part
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 ADMIN_PASSWORD = "rig-admin"
 SERVICE_PASSWORD = "rig-service"
@@ -32,12 +32,12 @@ Options = Mapping[str, Mapping[str, str]]
 class OpenStackSite:
     """OpenStack site "a" or "b". Same kind of cloud, nothing in common but the machine."""
 
-    def __init__(self, rig: Rig, letter: str) -> None:
-        self.rig = rig
+    def __init__(self, test_env: RealEnvironment, letter: str) -> None:
+        self.test_env = test_env
         self.letter = letter
         self.name = f"site-{letter}"
         self.region = f"Region{letter.upper()}"
-        self.folder = rig.state / self.name
+        self.folder = test_env.state / self.name
         self.auth_url = f"http://127.0.0.1:{self.port('keystone')}/v3"
         self.image_url = f"http://127.0.0.1:{self.port('glance')}"
         self.volume_url = f"http://127.0.0.1:{self.port('cinder')}/v3"
@@ -48,7 +48,7 @@ class OpenStackSite:
     @property
     def venv(self) -> Path:
         """The Python environment with the programs of this site's release."""
-        return installation.folder(self.rig)
+        return installation.folder(self.test_env)
 
     @property
     def volume_service(self) -> tuple[str, str]:
@@ -80,7 +80,7 @@ class OpenStackSite:
     @property
     def backend(self) -> str:
         """What holds the volumes: "rbd" or "nfs". Also the name of the default volume type."""
-        return self.rig.backend(self.letter)
+        return self.test_env.backend(self.letter)
 
     @property
     def encrypted_volumes(self) -> Path:
@@ -97,7 +97,7 @@ class OpenStackSite:
         return [self.backend, *(["rbd"] if "luks" in self.volume_types[1:] else [])]
 
     def port(self, service: str) -> int:
-        return self.rig.ports[f"{self.name}.{service}"]
+        return self.test_env.ports[f"{self.name}.{service}"]
 
     def service_names(self, service: str) -> list[str]:
         """The processes of "keystone", "glance" or "cinder", as the supervisor knows them."""
@@ -134,7 +134,7 @@ class OpenStackSite:
     def restart(self, service: str) -> None:
         """Restarts all processes of "keystone", "glance" or "cinder", waits until ready."""
         names = self.service_names(service)
-        supervisor = self.rig.supervisor
+        supervisor = self.test_env.supervisor
         with ThreadPoolExecutor(len(names)) as pool:
             list(pool.map(supervisor.stop, names))
             list(pool.map(supervisor.start, names))
@@ -193,21 +193,21 @@ class OpenStackSite:
 
     def fill(self, template: str, target: Path, appended: str = "", **more: object) -> None:
         """Write a settings file from a template, with the values of this site."""
-        rig = self.rig
+        test_env = self.test_env
         urls = {
-            f"{name.upper()}_DATABASE": databases.database_url(rig, schemas.database(name, self.letter))
+            f"{name.upper()}_DATABASE": databases.database_url(test_env, schemas.database(name, self.letter))
             for name in (*SETTINGS, "barbican")
         }
         render(
             template, target, appended=appended,
             SITE=self.letter, REGION=self.region, STATE=self.folder,
-            CONF=self.folder / "etc", LOG_FOLDER=rig.state / "log",
+            CONF=self.folder / "etc", LOG_FOLDER=test_env.state / "log",
             VENV=self.venv, AUTH_URL=self.auth_url,
             GLANCE_PORT=self.port("glance"), CINDER_PORT=self.port("cinder"),
             KEY_MANAGER_URL=self.key_manager_url, BARBICAN_KEY=BARBICAN_KEY,
             BACKEND=",".join(dict.fromkeys(self._backends)), DEFAULT_TYPE=self.backend,
-            CEPH_CONF=ceph.settings(rig),
-            TRANSPORT=databases.transport_url(rig, self.letter),
+            CEPH_CONF=ceph.settings(test_env),
+            TRANSPORT=databases.transport_url(test_env, self.letter),
             LOGIN="\n".join(f"{name} = {value}" for name, value in self.service_login.items()),
             SERVICE_PASSWORD=SERVICE_PASSWORD, **urls, **more,
         )  # fmt: skip
@@ -235,11 +235,11 @@ class OpenStackSite:
 
     def cinder_service_ready(self, binary: str, process: str) -> bool:
         """Whether a Cinder process has reported since it began, and the scheduler has its pool."""
-        began = self.rig.supervisor.started_at(process)
+        began = self.test_env.supervisor.started_at(process)
         if began is None or not fresh_service(self, binary, began):
             return False
         others = [f"{self.name}.cinder-volume", f"{self.name}.cinder-scheduler"]
-        both = all(self.rig.supervisor.is_running(name) for name in others)
+        both = all(self.test_env.supervisor.is_running(name) for name in others)
         return has_pools(self) if both else True
 
 
@@ -268,39 +268,39 @@ def before_start(site: OpenStackSite) -> None:
 
 def start(site: OpenStackSite) -> None:
     """Starts all five at once. Cinder becomes ready only when its user is there, so seed between."""
-    rig = site.rig
+    test_env = site.test_env
     names = [service.name for service in site_services(site)]
     for name in names:
-        rig.supervisor.start(name)
+        test_env.supervisor.start(name)
     if not site.seeded.exists():
         began = time.monotonic()
-        with rig.progress.waiting_for(f"{site.name}.keystone's first user"):
+        with test_env.progress.waiting_for(f"{site.name}.keystone's first user"):
             seed.bootstrap(site)
-        rig.wait_ready(f"{site.name}.keystone")
+        test_env.wait_ready(f"{site.name}.keystone")
         seed.identity(site)
-        rig.wait_ready(f"{site.name}.cinder-api")
+        test_env.wait_ready(f"{site.name}.cinder-api")
         seed.volume_types(site)
         seed.quota(site)
         site.seeded.touch()
-        rig.say(f"{site.name}: users, projects and types ({time.monotonic() - began:.1f} s)")
+        test_env.say(f"{site.name}: users, projects and types ({time.monotonic() - began:.1f} s)")
     for name in names:
-        rig.wait_ready(name)
+        test_env.wait_ready(name)
 
 
-def _environment(rig: Rig) -> Environment:
-    if not all(site.seeded.exists() for site in rig.sites):
+def _environment(test_env: RealEnvironment) -> Environment:
+    if not all(site.seeded.exists() for site in test_env.sites):
         return {}  # a rig without OpenStack, by `up --only`
-    path = rig.state / "clouds.yaml"
-    seed.write_clouds(rig.sites, path)
-    return {"OS_CLIENT_CONFIG_FILE": (str(path), "clouds: " + ", ".join(seed.cloud_names(rig.sites)))}
+    path = test_env.state / "clouds.yaml"
+    seed.write_clouds(test_env.sites, path)
+    return {"OS_CLIENT_CONFIG_FILE": (str(path), "clouds: " + ", ".join(seed.cloud_names(test_env.sites)))}
 
 
 def part(letter: str) -> Part:
     return Part(
         f"site-{letter}",
         needs=("namespace", "openstack-packages", "databases", "ceph"),
-        services=lambda rig: site_services(rig.site(letter)),
-        before_start=lambda rig: before_start(rig.site(letter)),
-        start=lambda rig: start(rig.site(letter)),
-        environment=_environment if letter == "a" else lambda _rig: {},
+        services=lambda test_env: site_services(test_env.site(letter)),
+        before_start=lambda test_env: before_start(test_env.site(letter)),
+        start=lambda test_env: start(test_env.site(letter)),
+        environment=_environment if letter == "a" else lambda _test_env: {},
     )

@@ -116,4 +116,4 @@ def _run_rbd(site: OpenStackSite, *words: str) -> bytes:
 
 
 def _rbd_command(site: OpenStackSite, *words: str) -> list[str]:
-    return ["rbd", "--conf", str(ceph.settings(site.rig)), *words]
+    return ["rbd", "--conf", str(ceph.settings(site.test_env)), *words]

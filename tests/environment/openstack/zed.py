@@ -19,7 +19,7 @@ from tests.environment.openstack.services import site_services
 from tests.environment.part import Part
 
 if TYPE_CHECKING:
-    from tests.environment.rig import Rig
+    from tests.environment.real_environment import RealEnvironment
 
 NAME = "zed"
 LETTER = "z"
@@ -47,17 +47,17 @@ APPLICATIONS = {
 class ZedSite(site.OpenStackSite):
     """What differs from the current release."""
 
-    def __init__(self, rig: Rig) -> None:
-        super().__init__(rig, LETTER)
+    def __init__(self, test_env: RealEnvironment) -> None:
+        super().__init__(test_env, LETTER)
 
     @property
     def venv(self) -> Path:
         made_of = (PACKAGES, PROGRAMS, SETTINGS, installation.find_python())
-        return self.rig.cache / NAME / hashlib.sha256(repr(made_of).encode()).hexdigest()[:16]
+        return self.test_env.cache / NAME / hashlib.sha256(repr(made_of).encode()).hexdigest()[:16]
 
     @property
     def backend(self) -> str:
-        return self.rig.backend("a")
+        return self.test_env.backend("a")
 
     @property
     def volume_service(self) -> tuple[str, str]:
@@ -68,54 +68,54 @@ class ZedSite(site.OpenStackSite):
         return APPLICATIONS[service]
 
 
-def announce(rig: Rig) -> list[str]:
-    venv, lacking = rig.site(LETTER).venv, apt.missing(LIBRARIES)
+def announce(test_env: RealEnvironment) -> list[str]:
+    venv, lacking = test_env.site(LETTER).venv, apt.missing(LIBRARIES)
     lines = [] if _complete(venv).exists() else [f"OpenStack Zed from Debian, only unpacked, 0.5 GiB, into {venv}"]
     return lines + ([f"Debian packages: {' '.join(lacking)}"] if lacking else [])
 
 
-def before_start(rig: Rig) -> None:
-    zed = rig.site(LETTER)
-    apt.ensure(rig, LIBRARIES)
-    with exclusive(zed.venv.with_suffix(".lock"), "the packages of Zed", rig.say):
+def before_start(test_env: RealEnvironment) -> None:
+    zed = test_env.site(LETTER)
+    apt.ensure(test_env, LIBRARIES)
+    with exclusive(zed.venv.with_suffix(".lock"), "the packages of Zed", test_env.say):
         if not _complete(zed.venv).exists():
-            _make(rig, zed.venv)
+            _make(test_env, zed.venv)
     if zed.backend == "rbd":
-        ceph.make_pool(rig, ceph.pool(LETTER))
+        ceph.make_pool(test_env, ceph.pool(LETTER))
     site.before_start(zed)
     # This Glance wants it beside its settings, whatever they say.
     shutil.copy(zed.venv / "etc" / "glance" / "glance-api-paste.ini", zed.folder / "etc")
 
 
-def stop(rig: Rig) -> None:
+def stop(test_env: RealEnvironment) -> None:
     """Ends the site's processes. Its data stays for the next `up`."""
-    for service in site_services(rig.site(LETTER)):
-        rig.supervisor.kill(service.name)
-    rig.mark_up()
+    for service in site_services(test_env.site(LETTER)):
+        test_env.supervisor.kill(service.name)
+    test_env.mark_up()
 
 
 def part() -> Part:
     return Part(
         NAME,
         needs=("namespace", "databases", "ceph"),
-        services=lambda rig: site_services(rig.site(LETTER)),
+        services=lambda test_env: site_services(test_env.site(LETTER)),
         before_start=before_start,
-        start=lambda rig: site.start(rig.site(LETTER)),
+        start=lambda test_env: site.start(test_env.site(LETTER)),
         announce=announce,
         optional=True,
     )
 
 
-def _make(rig: Rig, venv: Path) -> None:
+def _make(test_env: RealEnvironment, venv: Path) -> None:
     """A half made environment has no mark, and is made again."""
     began = time.monotonic()
-    rig.say("unpacking Debian's packages of Zed (once per machine)")
+    test_env.say("unpacking Debian's packages of Zed (once per machine)")
     shutil.rmtree(venv, ignore_errors=True)
     found = installation.find_python()
     assert found is not None, "preflight has looked for it"
     run(found[0], "-m", "venv", "--without-pip", venv)
     debian = venv / "debian"
-    apt.unpack(rig, PACKAGES, _is_needed, debian)
+    apt.unpack(test_env, PACKAGES, _is_needed, debian)
 
     [modules] = venv.glob("lib/python3*/site-packages")
     modules.rmdir()
@@ -132,7 +132,7 @@ def _make(rig: Rig, venv: Path) -> None:
             [shipped] = [*debian.glob(f"etc/{service}/{name}"), *debian.glob(f"usr/share/{service}-common/{name}")]
             shutil.copy(shipped, venv / "etc" / service)
     _complete(venv).touch()
-    rig.say(f"Zed is unpacked ({time.monotonic() - began:.0f} s)")
+    test_env.say(f"Zed is unpacked ({time.monotonic() - began:.0f} s)")
 
 
 def _is_needed(package: str) -> bool:

@@ -47,10 +47,10 @@ def main(release):
 
 def cluster(release, tree):
     from tests.fixtures.installation import Installation
-    from tests.fixtures.required import required_rig
-    from tests.fixtures.site import RealServices
+    from tests.fixtures.required import required_test_env
+    from tests.fixtures.site import RealSites
 
-    with Installation(RealServices(required_rig()).site("a"), release) as old:
+    with Installation(RealSites(required_test_env()).site("a"), release) as old:
         old.complete_samples(tree)
         old.home.run("patch", "bank", "main", "--type=merge", "-p", '{"spec": {"catalog": {"interval": "5s"}}}')
         old.home.wait("bank", "main", lambda o: o["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=60)
@@ -105,7 +105,7 @@ def states(scenarios, writers):
     for name, (site, kind, spec) in scenarios.items():
         status, step = None, None
         while True:
-            result = site.tick()
+            result = site.reconcile()
             if site.stored.report is not None:
                 status = status_of(site, writers[kind], status)
             if name == "drill-that-differs":
@@ -120,10 +120,10 @@ def states(scenarios, writers):
 
 
 def status_of(site, write, before):
-    memory = site.stored.record.memory
-    if digest := getattr(memory, "manifest_digest", None):
-        memory = replace(memory, manifest_digest=f"sha256:{hashlib.sha256(digest.encode()).hexdigest()}")
-    return write(memory, site.stored.report, before, 1, site.clock.now()).dump()
+    state = site.stored.record.state
+    if digest := getattr(state, "manifest_digest", None):
+        state = replace(state, manifest_digest=f"sha256:{hashlib.sha256(digest.encode()).hexdigest()}")
+    return write(state, site.stored.report, before, 1, site.clock.now()).dump()
 
 
 def state_of(site, kind, spec, status):
@@ -155,7 +155,7 @@ def policies():
     house = PolicyOperator(**spec)
     house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one tick creates backups of
     house.clock.advance(86400)
-    house.tick()
+    house.reconcile()
     yield state("during-a-run")
 
 

@@ -16,10 +16,10 @@ from cinderbank.facts import BackupSelector
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from tests.simulation.invariants.expiry import Expiry
 from tests.simulation.support.clock import HOUR
-from tests.simulation.support.cluster import CLAIM_PROTECTION
+from tests.simulation.support.cluster import PVC_PROTECTION
 from tests.simulation.support.jobs import read
 from tests.simulation.support.site import RUNS
-from tests.simulation.support.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, MAX_RUNS_BACK, PODS, SITE
+from tests.simulation.support.team import ANNOTATIONS, DISKS, LABELS, MAX_RUNS_BACK, PODS, PVCS, SITE
 
 RPO = timedelta(hours=26)
 LONGEST_UNNAMED = timedelta(seconds=30)
@@ -27,7 +27,7 @@ LONGEST_UNSTALLED = timedelta(hours=2)
 LONGEST_TEMPORARY = timedelta(hours=25)
 LONGEST_HANDOVER = timedelta(hours=30)
 """A day of silence, and the polls that are thinned out at night."""
-MOST_TICKS = 1000
+MAX_RECONCILIATIONS = 1000
 BEHIND_OTHERS = {"NoTransferSlot", "WaitingForQuota", "WaitingForSet"}
 
 
@@ -52,9 +52,9 @@ class Promises:
         self.copies = []
         """Of the cluster."""
         self.waits = {}
-        self.ticks = Counter()
+        self.reconciliations = Counter()
         self.can_clean_since = self.site.clock.now()
-        self.site.on_tick = self._after_tick
+        self.site.on_reconciliation = self._after_reconciliation
 
     def check(self):
         self._a_copy_deletes_only_its_own()
@@ -74,7 +74,7 @@ class Promises:
                 self._newest_data_comes_back(app)
         if self.team.keys and not self.team.spare_has_keys:
             self._a_missing_key_stops_a_restore()
-        self._copies_are_whole()
+        self._copies_are_intact()
 
     def is_green(self, app):
         return is_true(self.team.policy(app), "Ready", "RPOMet")
@@ -104,12 +104,10 @@ class Promises:
 
     def _is_lost(self, app):
         """True from a rebuild with empty volumes until the restored ones have backups."""
-        if app == "db" and self.team.has_empty_claims:
+        if app == "db" and self.team.has_empty_pvcs:
             disks = self.team.of(app)
-            self.team.has_empty_claims = not all(
-                it.volume.id in {each.volume_id for each in it.backups} for it in disks
-            )
-        return app == "db" and self.team.has_empty_claims
+            self.team.has_empty_pvcs = not all(it.volume.id in {each.volume_id for each in it.backups} for it in disks)
+        return app == "db" and self.team.has_empty_pvcs
 
     def newest(self, app):
         """The newest backup of each disk that has one. For the server, its newest complete set."""
@@ -166,7 +164,7 @@ class Promises:
                     f"older in silence: {stored[0].id} is not named. {done.text}"
                 )
 
-    def claims_have(self, wanted):
+    def pvcs_have(self, wanted):
         """The Pods run on exactly the data of these backups, and the claims are as they were. The team uses them."""
         plane, end = self.site.plane, self.site.clock.seconds + 2 * HOUR
         while len(plane.mounted) < len(PODS) or self.unfinished():
@@ -176,14 +174,14 @@ class Promises:
             name, volume = each.disk.name, self.team.volume_of(each.disk)
             assert volume.content == each.content, f"claims: {name} has {volume.content!r}, not {each.content!r}"
             assert any(volume in own for own in plane.mounted.values()), f"claims: no Pod has the volume of {name}"
-            claim = self.site.kube.objects[pvc_path("team", name)]
-            about, spec = claim["metadata"], claim["spec"]
+            pvc = self.site.kube.objects[pvc_path("team", name)]
+            about, spec = pvc["metadata"], pvc["spec"]
             has = spec["storageClassName"], spec["volumeMode"], plane.volume_of(name)["spec"]["csi"].get("fsType")
-            assert has == ("fast", *CLAIMS[name]), f"identity: {name} came back as {has}"
+            assert has == ("fast", *PVCS[name]), f"identity: {name} came back as {has}"
             is_labelled = (
                 LABELS.items() <= about["labels"].items() and ANNOTATIONS.items() <= about["annotations"].items()
             )
-            assert is_labelled and about["finalizers"] == [CLAIM_PROTECTION], f"identity: {about}"
+            assert is_labelled and about["finalizers"] == [PVC_PROTECTION], f"identity: {about}"
             self.team.take(each, volume)
 
     def _old_volumes_are_kept(self):
@@ -236,7 +234,7 @@ class Promises:
                 is_stopped = isinstance(found, Unavailable if self._is_store_down() else InvalidSpec)
                 assert is_stopped, f"older in silence: {each.id} needs a key, and the search gives {found!r}"
 
-    def _copies_are_whole(self):
+    def _copies_are_intact(self):
         app = self.team.rng.choice([*DISKS])
         if is_true(self._bank(), "Ready", "Copied") and self.is_green(app):
             for each in self.newest(app):
@@ -267,15 +265,17 @@ class Promises:
                 self.seen["lost"] += 1
                 assert not is_true(raw, "Ready"), f"green: {title(raw)} is Ready, and the bank has lost it"
 
-    def _after_tick(self, key):
+    def _after_reconciliation(self, key):
         """Notes since when a backup or restore says the same."""
         raw = key.kind in RUNS and self.site.kube.objects.get(object_path(key.kind, key.namespace, key.name))
         if raw:
             ready, now = condition(raw, "Ready"), self.site.clock.now()
             says = raw["status"].get("phase"), ready.get("reason")
             assert says[1] != "InternalError", f"bug: {title(raw)}: {ready}"
-            self.ticks[key.uid] += 1
-            assert self.ticks[key.uid] <= MOST_TICKS, f"wait: {title(raw)} is woken without end: {raw['status']}"
+            self.reconciliations[key.uid] += 1
+            assert self.reconciliations[key.uid] <= MAX_RECONCILIATIONS, (
+                f"wait: {title(raw)} is woken without end: {raw['status']}"
+            )
             if self.waits.get(key.uid, (None,))[0] != says:
                 self.waits[key.uid] = says, now
 

@@ -203,13 +203,13 @@ class Invariants:
 
     def _explain_recovery(self, verdict):
         recovery = self.runbook.recover()
-        claim = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
+        pvc = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
         found = self._describe(self._recovered_at(verdict, recovery))
-        return f"runbook: {claim}, but for a failover at {self.site.clock.now():%F %T} it {found}.\n{recovery.output}"
+        return f"runbook: {pvc}, but for a failover at {self.site.clock.now():%F %T} it {found}.\n{recovery.output}"
 
     def _explain(self, verdict):
-        claim = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
-        return f"protected: {claim}, which {self._describe(self._newest_for(verdict))}"
+        pvc = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
+        return f"protected: {pvc}, which {self._describe(self._newest_for(verdict))}"
 
     # What the records say.
 

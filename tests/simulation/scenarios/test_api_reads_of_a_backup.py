@@ -70,13 +70,13 @@ def _back_up_with(site, change, when):
     """Make `change` after the first reconciliation that leads to the state `when`, and continue for two minutes."""
     changes = [change]
 
-    def on_tick(key):
+    def on_reconciliation(key):
         if changes and when(_status(site)):
             for connection in site.watches.connections.values():
                 connection.interrupt(HOUR, expires=False)
             changes.pop()()
 
-    site.on_tick = on_tick
+    site.on_reconciliation = on_reconciliation
     _create_backup(site)
     site.run(2 * MINUTE)
     assert not changes
@@ -152,13 +152,13 @@ def test_a_restart_after_any_reconciliation_keeps_one_reservation(site):
 def _run_with_restart(site, number, kind=BACKUP):
     reconciled = []
 
-    def on_tick(key):
+    def on_reconciliation(key):
         if key.kind == kind and key.name == f"restart-{number}":
             reconciled.append(key)
             if len(reconciled) == number:
                 raise Crash
 
-    site.on_tick = on_tick
+    site.on_reconciliation = on_reconciliation
     site.run(MINUTE)
     return len(reconciled) >= number
 
@@ -183,11 +183,11 @@ def test_a_restore_ends_although_the_operator_dies_after_every_step(site):
 def _run_with_restarts(site, kind):
     """Let the operator crash after each reconciliation of the run. A restart takes five seconds."""
 
-    def on_tick(key):
+    def on_reconciliation(key):
         if key.kind == kind and key.name == "now":
             raise Crash
 
-    site.on_tick = on_tick
+    site.on_reconciliation = on_reconciliation
     site.run(5 * MINUTE)
 
 

@@ -100,7 +100,7 @@ def test_a_failure_during_the_jump_is_over_with_the_next_backup(site):
 
 
 @pytest.mark.sweep
-def test_the_night_of_the_false_date_gets_its_own_backup(site):
+def test_the_day_of_the_false_date_gets_its_own_backup(site):
     site.edit(PARENT, "", policy={"retention": {"keepLast": 9}})
     _jump(site, 2, store_refuses=True)
     _run_until(site, 1)

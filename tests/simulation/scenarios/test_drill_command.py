@@ -58,7 +58,7 @@ def _running(site):
 
 def _watch_concurrency(site):
     seen = {0}
-    site.on_tick = lambda *_: seen.add(len(_running(site)))
+    site.on_reconciliation = lambda *_: seen.add(len(_running(site)))
     return seen
 
 
@@ -76,9 +76,9 @@ def _kill_once(site, is_time):
         if is_time():
             site.kube.requests_left = 0
 
-    site.on_tick = watch
+    site.on_reconciliation = watch
     assert site.command("drill", "-A") is None
-    site.on_tick = lambda *_: None
+    site.on_reconciliation = lambda *_: None
 
 
 def _has_a_result(site):
@@ -140,7 +140,7 @@ def test_a_killed_command_continues(site):
     _kill_once(site, partial(_has_a_result, site))
     begun = {each.metadata.name for each in _drills(site)}
     assert 0 < len(begun) < 3
-    site.on_tick = lambda *_: concurrency.add(len(_running(site)))
+    site.on_reconciliation = lambda *_: concurrency.add(len(_running(site)))
     rows = _report(site)
     assert _results(rows) == ALL_GOOD and max(concurrency) <= 2
     assert len(_drills(site)) == 3 and begun < {row["restore"] for row in rows.values()}
@@ -206,7 +206,7 @@ def test_a_deleted_drill_and_a_refused_one_do_not_stop_the_others(site):
                 site.kube.remove(object_path("VolumeRestore", "team", each.metadata.name))
 
     site.kube.create = refuse_in_shop
-    site.on_tick = delete_that_of_logs
+    site.on_reconciliation = delete_that_of_logs
     rows = _report(site, code=1)
     assert _results(rows) == ALL_GOOD | {"shop/data": "NotTested", "team/logs": "NotTested"}, rows
     assert rows["shop/data"]["reason"] == "Forbidden"

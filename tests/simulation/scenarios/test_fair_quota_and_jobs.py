@@ -160,7 +160,7 @@ def test_a_backlog_of_drills_does_not_go_first(site):
 
 
 @pytest.mark.sweep
-def test_two_backlogs_take_turns_and_let_a_third_team_in(site):
+def test_two_backlogs_alternate_and_let_a_third_team_in(site):
     _leave_free(site, volumes=2)
     _back_up(site, "team", "script", 16)
     site.run(4)
@@ -457,7 +457,7 @@ def test_without_a_cluster_bank_a_namespace_gets_all_its_jobs(site):
 def test_other_backups_wait_their_turn_while_an_application_is_frozen(site):
     steps = []
 
-    def on_tick(key):
+    def on_reconciliation(key):
         if len(steps) < 30:
             site.clock.advance(0.1)  # a busy operator, so that a run's next step is due while others still wait
             steps.append(key.name)
@@ -465,7 +465,7 @@ def test_other_backups_wait_their_turn_while_an_application_is_frozen(site):
     _back_up_with_hook(site, size=1, before=FOR_EVER, after="sleep 1")
     _run_until(site, lambda: site.containers.freezes)
     _back_up(site, "team", "other", 6)
-    site.on_tick = on_tick
+    site.on_reconciliation = on_reconciliation
     site.run(10)
     assert steps.count("db-0") >= 3, steps
     for between in " ".join(steps).split("db-0"):

@@ -138,18 +138,18 @@ def test_credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
 
 @pytest.mark.sweep
 def test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=1):
-    def after(ticks):
+    def after(reconciliations):
         def count(key):
-            nonlocal ticks
-            ticks -= key.kind == BACKUP
-            if ticks == 0 and not begun:
+            nonlocal reconciliations
+            reconciliations -= key.kind == BACKUP
+            if reconciliations == 0 and not begun:
                 shop.make_read_only()
                 begun.append(shop.begun())
 
-        begun, shop.site.on_tick = [], count
+        begun, shop.site.on_reconciliation = [], count
         shop.back_up_in_every_way()
         shop.site.run(8 * MINUTE)
-        if ticks > 0:
+        if reconciliations > 0:
             return False
         assert [shop.begun()] == begun
         shop.has_left_nothing()
@@ -158,10 +158,10 @@ def test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride
         shop.deletes_new_backups()
         return True
 
-    ticks = stride
-    while in_fork(partial(after, ticks)):
-        ticks += (2 + ticks // 8) * stride
-    assert ticks > 50
+    reconciliations = stride
+    while in_fork(partial(after, reconciliations)):
+        reconciliations += (2 + reconciliations // 8) * stride
+    assert reconciliations > 50
 
 
 def test_a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
@@ -193,7 +193,7 @@ def test_a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop
     assert all(shop.policy(app).holds("Ready") for app in DISKS) and shop.cloud.snapshots_made >= len(shop.team.disks)
 
 
-def test_a_policy_on_a_read_only_bank_populates_claims(shop):
+def test_a_policy_on_a_read_only_bank_populates_pvcs(shop):
     contents = [each.volume.content for each in shop.team.of("db")]
     shop.make_read_only()
     shop.team.lose_the_cluster()
@@ -295,14 +295,14 @@ def test_snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
             if each.volume_id in sick:
                 each.next.clear()
 
-    shop.site.on_tick = hang
+    shop.site.on_reconciliation = hang
     for _ in range(4):
         shop.trigger("nightly")
         shop.site.run(HOUR)
     assert [len(shop.team.stored(each)) for each in shop.team.of("nightly")] == [5, 5]
     assert len(shop.cloud.snapshots) == 5 and not shop.policy("nightly").holds("BackupsSucceeded")
 
-    shop.site.on_tick = lambda key: None
+    shop.site.on_reconciliation = lambda key: None
     shop.cloud.snapshots.clear()  # by an administrator
     shop.site.run(HOUR)
     shop.trigger("nightly")

@@ -104,9 +104,9 @@ def test_policies_adopt(scene):
 
 
 def test_a_backup_from_git_stands_for_the_old_one(scene):
-    claim, disk = {"persistentVolumeClaim": {"name": "data-db-0"}}, scene.team.disks["data-db-0"]
+    pvc, disk = {"persistentVolumeClaim": {"name": "data-db-0"}}, scene.team.disks["data-db-0"]
     scene.run(MINUTE)
-    git = scene.new("VolumeBackup", "before-upgrade", source=claim, deletionPolicy="Delete", **PLACES)
+    git = scene.new("VolumeBackup", "before-upgrade", source=pvc, deletionPolicy="Delete", **PLACES)
     other = scene.new("VolumeBackup", "other", source={"volumeName": "files"}, **PLACES)
     credentials = {"cloudCredentialsRef": PLACES["cloudCredentialsRef"]}
     rollback = scene.new("VolumeRestore", "rollback", source={"backupRef": {"name": "before-upgrade"}}, **credentials)
@@ -182,7 +182,7 @@ def test_an_adopted_backup_that_is_damaged_is_never_ready(scene):
     scene.run(20 * MINUTE)
     scene.rebuild()
     statuses = []
-    scene.site.on_tick = lambda key: key.name == "old" and statuses.append(scene.backup("old").holds("Ready"))
+    scene.site.on_reconciliation = lambda key: key.name == "old" and statuses.append(scene.backup("old").holds("Ready"))
     scene.new("VolumeBackup", "old", source={"volumeID": damaged.volume_id}, backupID=damaged.id, **PLACES)
     assert statuses and not any(statuses)
     assert scene.backup("old").status.adopted and scene.backup("old").condition("Ready").reason == "BackupDamaged"
@@ -194,9 +194,9 @@ def test_commands_schedule_and_delete(scene):
         assert done.code == code, done.text
         return done
 
-    disk, claim = scene.team.disks["data-db-0"], {"persistentVolumeClaim": {"name": "data-db-0"}}
+    disk, pvc = scene.team.disks["data-db-0"], {"persistentVolumeClaim": {"name": "data-db-0"}}
     scene.run(MINUTE)
-    git = scene.new("VolumeBackup", "from-git", source=claim, deletionPolicy="Delete", **PLACES)
+    git = scene.new("VolumeBackup", "from-git", source=pvc, deletionPolicy="Delete", **PLACES)
     scene.run(DAY)
     scene.rebuild()
     scene.apply(git)

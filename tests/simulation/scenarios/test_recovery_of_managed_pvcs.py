@@ -55,22 +55,22 @@ class SiteWithManagedPvcs:
     def change_policy(self, name, **spec):
         self.kube.merge_patch(object_path("VolumeBackupPolicy", "team", name), {"spec": spec})
 
-    def create(self, claims):
+    def create(self, pvcs):
         spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem"}
         spec["resources"] = {"requests": {"storage": "1Gi"}}
-        for name, given in claims.items():
+        for name, given in pvcs.items():
             metadata = deep_merge(given, {"name": name, "labels": {"app": "new"}})
             self.kube.create(pvc_path("team"), {"metadata": metadata, "spec": dict(spec)})
             pod = {"containers": [{"name": "app"}], "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
             self.kube.create(PODS, {"metadata": {"name": name, "labels": {}}, "spec": pod})
         self.site.run(MINUTE)
 
-    def volume(self, claim):
-        return self.site.cloud.volumes[self.site.plane.volume_of(claim)["spec"]["csi"]["volumeHandle"]]
+    def volume(self, pvc):
+        return self.site.cloud.volumes[self.site.plane.volume_of(pvc)["spec"]["csi"]["volumeHandle"]]
 
-    def back_up(self, claims):
-        self.create(claims)
-        for name in claims:
+    def back_up(self, pvcs):
+        self.create(pvcs)
+        for name in pvcs:
             self.volume(name).content = name
         self.change_policy("db", trigger=str(self.site.clock.seconds))
         self.site.run(6 * MINUTE)
@@ -87,8 +87,8 @@ class SiteWithManagedPvcs:
         for jobs in self.site.jobs.values():
             jobs.start = partial(start, jobs.start)
 
-    def lose(self, claims):
-        self.back_up(claims)
+    def lose(self, pvcs):
+        self.back_up(pvcs)
         self.team.lose_the_cluster()
         self.site.cloud.volumes.clear()
         self.site.run(5 * MINUTE)
@@ -102,11 +102,11 @@ class SiteWithManagedPvcs:
     def restores(self):
         return [each for each in self.site.all("VolumeRestore") if not each["spec"].get("dryRun")]
 
-    def offers(self, claims):
+    def offers(self, pvcs):
         """Exactly these PVCs exist, each with its data, labels and annotations. CloudNativePG skips one with an owner."""
         found = {each["metadata"]["name"]: each["metadata"] for each in self.kube.list_all(pvc_path("team"))}
-        assert found.keys() == claims.keys(), sorted(found)
-        for name, had in claims.items():
+        assert found.keys() == pvcs.keys(), sorted(found)
+        for name, had in pvcs.items():
             assert self.volume(name).content == name and not found[name].get("ownerReferences")
             for part in ("labels", "annotations"):
                 assert had.get(part, {}).items() <= found[name].get(part, {}).items(), found[name]
@@ -198,10 +198,10 @@ def test_a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
 
 @pytest.mark.sweep
 def test_a_repeated_backup_does_not_outdate_the_others(scene):
-    def fail(claim):
+    def fail(pvc):
         for jobs in scene.site.jobs.values():
             jobs.failure_of = lambda it: (
-                JobFailed("DataCorrupt", "no", False) if getattr(it, "tags", {}).get(PVC_NAME_TAG) == claim else None
+                JobFailed("DataCorrupt", "no", False) if getattr(it, "tags", {}).get(PVC_NAME_TAG) == pvc else None
             )
 
     fail("pg-2")

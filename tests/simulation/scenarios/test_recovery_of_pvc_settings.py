@@ -186,7 +186,7 @@ def test_the_plan_warns_of_a_quota_that_will_refuse_the_pvc(site):
         assert "exceeded quota: storage" in _runs(site, f"restore --pvc config --to-pvc copy {options} --dry-run")
 
 
-def test_the_plan_warns_of_a_quota_that_has_room_for_only_some_pvcs(site):
+def test_the_plan_warns_of_a_quota_that_has_space_for_only_some_pvcs(site):
     for name in ("data", "config"):
         site.kube.remove(pvc_path("team", name))
     site.run(MINUTE)

@@ -336,7 +336,7 @@ def _populate(shop):
 
 def _create_from_policy(shop, disk):
     source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}
-    shop.kube.create(pvc_path("team"), shop.team._claim(disk, source))
+    shop.kube.create(pvc_path("team"), shop.team._pvc(disk, source))
 
 
 def test_data_sources_of_a_group_get_one_run(shop):

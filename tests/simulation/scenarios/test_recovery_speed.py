@@ -127,9 +127,9 @@ def test_requests_are_shared_and_end_with_the_reservation(site):
     assert 0 < reads["availability_zones"] <= 2 * namespaces, reads  # for the dry runs, and for the restores
     assert reads["quota_left"] <= namespaces + len(DATA), reads
     site.run(5)
-    site.ticks.clear()
+    site.reconciliations.clear()
     site.run(10 * MINUTE)
-    assert site.ticks[RESTORE] == 2 * len(DATA), site.ticks
+    assert site.reconciliations[RESTORE] == 2 * len(DATA), site.reconciliations
     site.sync()
     assert {each["status"]["phase"] for each in site.all(RESTORE)} == {"Completed"}
 
@@ -174,7 +174,7 @@ def test_a_resting_restore_notices_its_cancel_and_its_deletion(site):
 def test_reserved_restores_poll_again_when_the_watch_breaks(site):
     _reserve_all(site)
     connection = site.watches.connections["persistentvolumeclaims"]
-    site.may_watch_claims = False
+    site.may_watch_pvcs = False
     connection.has_listed = False
     connection.work()
     site.run(5)

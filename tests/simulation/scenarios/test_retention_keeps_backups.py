@@ -63,7 +63,7 @@ def _recovered(site):
     return site.volume("team", "data").content
 
 
-def test_a_run_now_keeps_the_backup_of_last_night(site):
+def test_a_run_now_keeps_the_backup_of_last_day(site):
     _run(site, NOW)
     site.run(10 * MINUTE)
     _roll_back(site)

@@ -122,7 +122,7 @@ def test_the_next_owner_of_a_name_gets_no_data(site):
 def test_no_moment_shows_the_earlier_backups(site):
     site.delete_namespace("team")
     site.add_namespace("team")
-    site.on_tick = lambda key: _shows_nothing_old(site)
+    site.on_reconciliation = lambda key: _shows_nothing_old(site)
     assert "hidden" in site.try_restore("at-once", selector=_by_name("data"))
 
 

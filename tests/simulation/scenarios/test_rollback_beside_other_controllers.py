@@ -12,7 +12,7 @@ from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
 from tests.simulation.support.messages import mentions
 
-CLAIM = pvc_path("team", "data-db-0")
+PVC = pvc_path("team", "data-db-0")
 FINALIZER = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
 LARGER = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
 prepare = test_rollback_undo_and_reservation.prepare
@@ -29,7 +29,7 @@ def _is_refused(shop, *facts, words=REPLACE):
     assert shop.site.plane.history == before and not any(map(is_deleting, shop.kube.stored(pvc_path("team"))))
 
 
-def _before_each_new_claim(shop, act):
+def _before_each_new_pvc(shop, act):
     create = shop.kube.create
 
     def creating(path, body):
@@ -45,8 +45,8 @@ def _template(shop):
 
 
 def _add_finalizer(shop):
-    if FINALIZER not in (has := shop.kube.get(CLAIM)["metadata"]["finalizers"]):
-        shop.kube.merge_patch(CLAIM, {"metadata": {"finalizers": [*has, FINALIZER]}})
+    if FINALIZER not in (has := shop.kube.get(PVC)["metadata"]["finalizers"]):
+        shop.kube.merge_patch(PVC, {"metadata": {"finalizers": [*has, FINALIZER]}})
 
 
 def test_a_controller_that_is_always_first_does_not_get_the_name(shop):
@@ -54,33 +54,33 @@ def test_a_controller_that_is_always_first_does_not_get_the_name(shop):
         "labels": {"backup": "nightly", "topology.kubernetes.io/zone": "a"},
         "annotations": {"argocd.argoproj.io/sync-options": "Delete=false", "kapp.k14s.io/original": "{}"},
     }
-    shop.kube.merge_patch(CLAIM, {"metadata": own, "spec": {"volumeAttributesClassName": "gold"}})
+    shop.kube.merge_patch(PVC, {"metadata": own, "spec": {"volumeAttributesClassName": "gold"}})
     manifest, tries = deep_merge(_template(shop), LARGER | {"metadata": {"name": "data-db-0"}}), []
 
     def sync(create, body, is_dry):
         with suppress(Forbidden, Conflict):
-            tries.append(shop.kube.get(CLAIM))
+            tries.append(shop.kube.get(PVC))
             create(pvc_path("team"), manifest)
 
-    _before_each_new_claim(shop, sync)
+    _before_each_new_pvc(shop, sync)
     for words, data in ((REPLACE, "second"), (UNDO, "live")):
         said = _says(shop, words)
         assert mentions(said, "ready again", "pod/db-0") and "Kubernetes API" not in said
         assert ("may be a full backup" in said) == (words == REPLACE)
         shop.has(data)
-        claim = shop.kube.get(CLAIM)
-        assert all(pairs.items() <= claim["metadata"][part].items() for part, pairs in own.items())
-        assert claim["spec"]["volumeAttributesClassName"] == "gold"
+        pvc = shop.kube.get(PVC)
+        assert all(pairs.items() <= pvc["metadata"][part].items() for part, pairs in own.items())
+        assert pvc["spec"]["volumeAttributesClassName"] == "gold"
     assert None in tries
 
 
-def test_a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
+def test_a_fitting_pvc_that_passes_a_failed_guard_is_no_error(shop):
     def sync(create, body, is_dry):
         if not is_dry and body["metadata"]["name"] == "data-db-0" and "volumeName" in body["spec"]:
             shop.kube.has_guard = False
             create(pvc_path("team"), deep_merge(_template(shop), {"metadata": {"name": "data-db-0"}}))
 
-    _before_each_new_claim(shop, sync)
+    _before_each_new_pvc(shop, sync)
     assert "already exists" not in _says(shop, REPLACE) and not shop.kube.has_guard
     shop.has("second")
 
@@ -102,7 +102,7 @@ def test_a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
         "source": {"backupRef": {"name": name_of(backup)}},
         "cloudCredentialsRef": backup["spec"]["cloudCredentialsRef"],
     }
-    spec = with_replace_mode(spec, "data-db-0", shop.kube.get(CLAIM)["spec"]["volumeName"])
+    spec = with_replace_mode(spec, "data-db-0", shop.kube.get(PVC)["spec"]["volumeName"])
     shop.kube.create(kind_path("VolumeRestore", "team"), build_named_restore("data-db-0", "manifest", spec))
     shop.site.run(MINUTE)
     [restore] = shop.restores()
@@ -111,18 +111,18 @@ def test_a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
 
 
 def test_a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(shop):
-    shop.site.on_tick = lambda key: (
+    shop.site.on_reconciliation = lambda key: (
         any(it["status"].get("phase") == "Transferring" for it in shop.restores()) and _add_finalizer(shop)
     )
     _is_refused(shop, FINALIZER)
     assert shop.phases() == ["Failed"] * 2
 
 
-def test_a_webhook_that_refuses_the_new_claim_stops_the_plan(shop):
+def test_a_webhook_that_refuses_the_new_pvc_stops_the_plan(shop):
     def admit(create, body, is_dry):
         raise InvalidSpec('admission webhook "labels.example.org" denied the request: no cost-center', status_code=400)
 
-    _before_each_new_claim(shop, admit)
+    _before_each_new_pvc(shop, admit)
     _is_refused(shop, "no cost-center")
 
 
@@ -144,7 +144,7 @@ def test_a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
             key = "persistentvolumeclaims"
             raise Forbidden(f"exceeded quota: count, requested: {key}=1, used: {key}={used}, limited: {key}={limit}")
 
-    _before_each_new_claim(shop, admit)
+    _before_each_new_pvc(shop, admit)
     limit = len(shop.kube.stored(pvc_path("team"))) - 1
     _is_refused(shop, "quota count", "persistentvolumeclaims", str(limit))
     limit += 1
@@ -161,9 +161,9 @@ def test_nothing_is_deleted_without_the_guard(shop):
     _is_refused(shop, "cinderbank-swap-guard")
 
 
-def test_a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
+def test_a_rollback_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     plane, bind = shop.site.plane, shop.site.plane._bind
-    plane._bind = lambda path, claim: claim["spec"].get("volumeName", "").startswith("restored-") or bind(path, claim)
+    plane._bind = lambda path, pvc: pvc["spec"].get("volumeName", "").startswith("restored-") or bind(path, pvc)
     volumes = set(shop.site.cloud.volumes)
     shop.runs(f"{REPLACE} --timeout 4m", 75)
     assert "db-0" not in plane.mounted
@@ -176,7 +176,7 @@ def test_a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     assert "db-0" in plane.mounted and set(shop.site.cloud.volumes) == volumes
 
 
-def test_the_command_tells_that_a_pod_does_not_start_and_its_repetition_swaps_nothing(shop):
+def test_the_command_tells_that_a_pod_does_not_start_and_its_repetition_replaces_nothing(shop):
     plane, run = shop.site.plane, shop.site.plane._run
     plane._run = lambda path, pod: is_deleting(pod) and run(path, pod)
     assert mentions(_says(shop, f"{REPLACE} --timeout 5m", 75), "not ready", "pod/db-0 (Pending)")

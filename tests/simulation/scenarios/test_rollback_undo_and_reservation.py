@@ -63,7 +63,7 @@ def test_a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.has("live")
 
 
-def test_a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
+def test_a_run_that_lacks_a_pvc_is_skipped_also_without_objects(shop):
     wal = shop.disks[1].volume.id
     shop.write("third")
     shop.fail_jobs(lambda request: isinstance(request, BackupTransfer) and request.source.id == wal)
@@ -92,10 +92,10 @@ def test_backups_of_one_command_are_one_run(shop):
 
 
 def test_a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
-    claim = shop.kube.get(pvc_path("team", "data-db-0"))
+    pvc = shop.kube.get(pvc_path("team", "data-db-0"))
     for name in ("data-db-1", "data-db-extra-0"):
         shop.kube.create(
-            pvc_path("team"), {"metadata": {"name": name}, "spec": deep_merge(claim["spec"], {"volumeName": None})}
+            pvc_path("team"), {"metadata": {"name": name}, "spec": deep_merge(pvc["spec"], {"volumeName": None})}
         )
     said = shop.runs("rollback --statefulset db --yes")
     assert mentions(said, "scaled-down", "not changed", "data-db-1") and "extra" not in said
@@ -187,7 +187,7 @@ def test_a_reservation_is_killed_at_every_request(shop):
     _kill_at_every_request(shop, RESERVE, check)
 
 
-def test_a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
+def test_a_lost_cluster_gets_the_last_volume_of_each_pvc(shop):
     shop.runs(f"{REPLACE} --as-of 1d")
     shop.write("third")
     shop.site.run(DAY, may_doze=True)
@@ -205,7 +205,7 @@ def test_a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     assert "is skipped" in shop.runs(RESERVE) and shop.phases() == ["Completed"] * 2
 
 
-def test_a_claim_that_came_too_early_is_told_the_way_out(shop):
+def test_a_pvc_that_came_too_early_is_told_the_way_out(shop):
     shop.lose_the_cluster()
     shop.runs("restore --pvc wal --reserve --yes --wait")
     shop.sync()
@@ -218,13 +218,13 @@ def test_a_claim_that_came_too_early_is_told_the_way_out(shop):
 
 def test_an_empty_volume_does_not_count_as_restored(shop):
     shop.lose_the_cluster()
-    claim = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
-    claim["resources"] = {"requests": {"storage": "1Gi"}}
+    pvc = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
+    pvc["resources"] = {"requests": {"storage": "1Gi"}}
     shop.runs("restore --pvc wal --reserve --yes --wait")
     shop.runs(f"cancel {shop.names()[0]}")
     spec = shop.restores()[0]["spec"]
-    claim["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "none"}
-    shop.kube.create(pvc_path("team"), {"metadata": {"name": "new"}, "spec": claim})
+    pvc["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "none"}
+    shop.kube.create(pvc_path("team"), {"metadata": {"name": "new"}, "spec": pvc})
     tags = {"cinderbank.io/pvc-namespace": "team", "cinderbank.io/pvc-name": "new"}
     bank_id = shop.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
     bank = {"bankRef": {"name": "main"}, "selector": {"tags": tags}, "emptyIfNone": {"bankID": bank_id}}

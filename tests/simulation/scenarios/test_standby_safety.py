@@ -154,7 +154,7 @@ def test_independent_results_share_a_status_write_unless_the_bank_is_lost(shop):
 def test_a_loss_after_the_plan_is_noticed_before_the_lease(shop):
     site = _ready(shop)
     _change(site, interval="24h")
-    second, usual = [*shop.team.complete_sets("db")[0]], site.on_tick
+    second, usual = [*shop.team.complete_sets("db")[0]], site.on_reconciliation
 
     def lose_once_planned(key):
         usual(key)
@@ -163,7 +163,7 @@ def test_a_loss_after_the_plan_is_noticed_before_the_lease(shop):
             _lose(shop, second)
             second.clear()
 
-    site.on_tick = lose_once_planned
+    site.on_reconciliation = lose_once_planned
     _gives(site, "first", _as_of_first(shop))
     assert not second and _contents(site) == _data("second")
 
@@ -239,7 +239,7 @@ def test_recreated_pvcs_are_followed_only_after_a_confirmation(shop):
 
 
 def _require_snapshot_until_taken(site):
-    usual = site.on_tick
+    usual = site.on_reconciliation
 
     def check(key):
         usual(key)
@@ -251,7 +251,7 @@ def _require_snapshot_until_taken(site):
             has_snapshot = any(volume and each.volume_id == volume.id for each in site.cloud.snapshots.values())
             site.require(not has_snapshot, "an application can attach a volume whose snapshot is being deleted")
 
-    site.on_tick = check
+    site.on_reconciliation = check
 
 
 def test_a_snapshot_stays_until_the_volume_is_taken(shop):
@@ -372,8 +372,8 @@ def test_the_commands_describe_the_lag_the_updates_and_the_handover(shop):
     site = _ready(shop)
     assert re.search(r"^Lag: +\d+ ?[hm]", site.runs("describe", "standby/site-a").out, re.MULTILINE)
     assert "team/wal" in site.runs("get", "restores").out
-    statuses, usual = [], site.on_tick
-    site.on_tick = lambda key: (usual(key), statuses.append(site.status(key)))
+    statuses, usual = [], site.on_reconciliation
+    site.on_reconciliation = lambda key: (usual(key), statuses.append(site.status(key)))
     _gives(site, "second")
     assert not re.search("CreatingVolume|creating the new", json.dumps(statuses))
     assert site.reason() == "UsedUp" and "delete" not in site.standby.condition("Ready").message

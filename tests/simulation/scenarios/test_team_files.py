@@ -144,9 +144,9 @@ class RestrictedTeam(SharedCluster):
             if is_time():
                 self.kube.requests_left = 0
 
-        self.on_tick = check
+        self.on_reconciliation = check
         assert self.runs(line) is None
-        self.on_tick = lambda key: None
+        self.on_reconciliation = lambda key: None
 
 
 prepare = RestrictedTeam
@@ -167,10 +167,10 @@ def _identity(site):
     return context["runAsUser"], context["runAsGroup"], context["supplementalGroups"]
 
 
-def _replace_workload(site, collection=None, body=None):
+def _replace_workload(site, gc=None, body=None):
     site.kube.drop(f"{PODS}/db")
-    if collection:
-        site.kube.put(f"{collection}/db", {"metadata": {"name": "db", "namespace": "team"}, **body})
+    if gc:
+        site.kube.put(f"{gc}/db", {"metadata": {"name": "db", "namespace": "team"}, **body})
     site.before = site.inventory()
 
 
@@ -257,7 +257,7 @@ def test_the_files_of_a_deleted_pvc_come_back_in_the_zone_of_a_node(site):
                 pvc = site.kube.get(pvc_path("team", raw["spec"]["target"]["persistentVolumeClaim"]["name"]))
                 nodes.append(pvc["metadata"]["annotations"].get(SELECTED_NODE))
 
-    site.on_tick = note_node
+    site.on_reconciliation = note_node
     assert site.fetch() == "today"
     assert (nodes, _identity(site)) == (["node-1"], (65532, 65532, []))
 
@@ -316,15 +316,15 @@ def test_a_failed_restore_and_an_evicted_pod_end_the_command(site):
                 if name_of(pod) != "db":
                     site.kube.remove(f"{PODS}/{name_of(pod)}")
 
-    site.on_tick = evict
+    site.on_reconciliation = evict
     assert "TemporaryPodFailed" in site.runs(GET, 65).text
 
 
 @pytest.mark.sweep
 def test_an_empty_volume_of_another_provisioner_is_not_read(site):
     provision = site.plane._provision
-    site.plane._provision = lambda path, claim: provision(
-        path, claim | {"spec": {name: value for name, value in claim["spec"].items() if name != "dataSourceRef"}}
+    site.plane._provision = lambda path, pvc: provision(
+        path, pvc | {"spec": {name: value for name, value in pvc["spec"].items() if name != "dataSourceRef"}}
     )
     assert "instead of the restored one" in site.runs("files list --pvc data", 65).text
 

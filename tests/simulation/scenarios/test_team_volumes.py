@@ -22,7 +22,7 @@ def _roll_back(site, name="rollback", **spec):
     return site.reason(RESTORE, "team", name)
 
 
-def _lend(site, volume, *, is_backed_up=False, keeps_old_pv=False):
+def _grant(site, volume, *, is_backed_up=False, keeps_old_pv=False):
     """Give a volume to the other team, and then delete that team's PVC and its PersistentVolume, which retains it."""
     site.give_away(volume, keeps_old_pv=keeps_old_pv)
     [name] = (it["metadata"]["name"] for it in site.kube.stored(pvc_path("shop")) if "given" in it["metadata"]["name"])
@@ -48,7 +48,7 @@ def test_a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
     volume = _restored_volume(site)
     site.kube.remove(pvc_path("team", "copy"))
     site.run(10)
-    _lend(site, volume)
+    _grant(site, volume)
     site.complete(RESTORE, "delta", to_pvc("delta") | {"deltaFrom": volume.id})
     assert site.volume("team", "delta").copy_of is None
     _delete_restore(site)
@@ -104,7 +104,7 @@ def test_a_crash_after_deleting_the_persistent_volume_leaks_no_volume(site):
 def test_an_undo_does_not_take_back_what_another_team_has_backed_up(site):
     retained = site.volume("team", "data")
     _roll_back(site)
-    _lend(site, retained, is_backed_up=True, keeps_old_pv=True)
+    _grant(site, retained, is_backed_up=True, keeps_old_pv=True)
     assert _roll_back(site, "undo", source={"undoRef": {"name": "rollback"}}) == "NothingToUndo"
 
 
@@ -113,7 +113,7 @@ def test_a_standby_does_not_adopt_what_another_team_has_backed_up(site):
     standby = site.complete(STANDBY, "warm", {"site": "site-a"}, phase=None)
     volume = site.cloud.volumes[standby["status"]["volumes"][0]["volumeID"]]
     site.kube.drop(object_path(STANDBY, "team", "warm"))
-    _lend(site, volume, is_backed_up=True)
+    _grant(site, volume, is_backed_up=True)
     gift = volume.content
     site.run(10 * MINUTE)  # until the heartbeat of the old standby is outdated
     standby = site.complete(STANDBY, "warm", {"site": "site-a"}, phase=None)

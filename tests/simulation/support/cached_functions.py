@@ -16,8 +16,8 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format import manifest, records
 
-MOST = 4096
-remembering = lru_cache(MOST)
+MAXIMUM = 4096
+remembering = lru_cache(MAXIMUM)
 
 
 def _by_content(function):

@@ -21,11 +21,11 @@ from cinderbank.mappings import deep_merge
 from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 
-CLAIM = "PersistentVolumeClaim"
-CLAIM_PROTECTION, VOLUME_PROTECTION = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
+PVC = "PersistentVolumeClaim"
+PVC_PROTECTION, VOLUME_PROTECTION = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
 PENDING = {"status": {"phase": "Pending"}}
 ADMITTED = {
-    "persistentvolumeclaims": {"kind": CLAIM, "metadata": {"finalizers": [CLAIM_PROTECTION]}, **PENDING},
+    "persistentvolumeclaims": {"kind": PVC, "metadata": {"finalizers": [PVC_PROTECTION]}, **PENDING},
     "persistentvolumes": {"metadata": {"finalizers": [VOLUME_PROTECTION]}, **PENDING},
     "pods": PENDING,
     "statefulsets": {},
@@ -111,10 +111,10 @@ class Objects(dict):
             del self[path]
         return found
 
-    def paths(self, collection):
+    def paths(self, gc):
         """Of one namespace or of all."""
-        paths = self.by_plural[collection.rpartition("/")[2]]
-        return sorted(path for path in paths if "/namespaces/" not in collection or path.startswith(collection))
+        paths = self.by_plural[gc.rpartition("/")[2]]
+        return sorted(path for path in paths if "/namespaces/" not in gc or path.startswith(gc))
 
     def as_json(self, path):
         texts = self.by_plural[plural_of(path)]
@@ -151,21 +151,21 @@ class SimulatedKube(FakeKube):
         return super().create(path, {**body, "metadata": metadata})
 
     def guard(self, path, body):
-        """The admission policies of PVCs, which tests/integration/test_swap_guard.py runs on a real API server."""
+        """The admission policies of PVCs, which tests/integration/test_rollback_guard.py runs on a real API server."""
         if "/persistentvolumeclaims" not in path or not self.has_guard:
             return
-        claim = body["metadata"]
+        pvc = body["metadata"]
         for restore in self.stored(kind_path("VolumeRestore", path.split("/")[-2])):
             about, spec, status = restore["metadata"], restore["spec"], restore["status"]
             if (
-                status.get("persistentVolumeClaim", {}).get("name") != claim["name"]
+                status.get("persistentVolumeClaim", {}).get("name") != pvc["name"]
                 or spec.get("dryRun")
                 or "outcome" in status
                 or about.get("labels", {}).get("cinderbank.io/guard") == "off"
             ):
                 continue
             mode = spec["target"]["persistentVolumeClaim"].get("mode")
-            if mode == "Replace" and claim.get("labels", {}).get("cinderbank.io/restore-uid") != about["uid"]:
+            if mode == "Replace" and pvc.get("labels", {}).get("cinderbank.io/restore-uid") != about["uid"]:
                 raise Forbidden("ValidatingAdmissionPolicy 'cinderbank-swap-guard' denied request", status_code=403)
             if mode == "Reserve" and (refusal := _reservation_refusal(restore, body["spec"])):
                 message = f"ValidatingAdmissionPolicy 'cinderbank-reservation-guard' denied request: {refusal}"
@@ -174,8 +174,8 @@ class SimulatedKube(FakeKube):
     def get(self, path):
         return self.objects.get(path)
 
-    def stored(self, collection):
-        return [self.objects[path] for path in self.objects.paths(collection)]
+    def stored(self, gc):
+        return [self.objects[path] for path in self.objects.paths(gc)]
 
     def list_all(self, path, labels="", fields=""):
         return (each for each in self.stored(path) if _selects(labels, each) and _has_fields(fields, each))

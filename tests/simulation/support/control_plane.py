@@ -10,7 +10,7 @@ from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
-from tests.simulation.support.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
+from tests.simulation.support.cluster import PVC_PROTECTION, VOLUME_PROTECTION
 
 DRIVER = "cinder.csi.openstack.org"
 PODS = "/api/v1/namespaces/team/pods"
@@ -32,11 +32,11 @@ def is_deleting(raw):
     return "deletionTimestamp" in raw["metadata"]
 
 
-def claims_of(pod):
-    return [_claim_name(pod, each) for each in pod["spec"].get("volumes", ())]
+def pvcs_of(pod):
+    return [_pvc_name(pod, each) for each in pod["spec"].get("volumes", ())]
 
 
-def _claim_name(pod, volume):
+def _pvc_name(pod, volume):
     return f"{name_of(pod)}-{volume['name']}" if "ephemeral" in volume else volume["persistentVolumeClaim"]["claimName"]
 
 
@@ -44,22 +44,22 @@ def _noted(raw):
     return raw["metadata"].get("annotations", {})
 
 
-def _gib(claim):
+def _gib(pvc):
     """The driver rounds up."""
-    return math.ceil(parse_quantity(claim["spec"]["resources"]["requests"]["storage"]) / 2**30)
+    return math.ceil(parse_quantity(pvc["spec"]["resources"]["requests"]["storage"]) / 2**30)
 
 
-def _is_for(volume, claim):
+def _is_for(volume, pvc):
     """IsVolumeBoundToClaim."""
-    wanted, about = volume["spec"].get("claimRef", {}), claim["metadata"]
+    wanted, about = volume["spec"].get("claimRef", {}), pvc["metadata"]
     is_named = (wanted.get("namespace"), wanted.get("name")) == (about["namespace"], about["name"])
     return is_named and wanted.get("uid", about["uid"]) == about["uid"]
 
 
-def _fits(volume, claim):
+def _fits(volume, pvc):
     """What FindMatchingVolume asks even of a reserved volume. Class and zone do not count."""
-    has, asked = volume["spec"], claim["spec"]
-    is_enough = int(has["capacity"]["storage"].removesuffix("Gi")) >= _gib(claim)
+    has, asked = volume["spec"], pvc["spec"]
+    is_enough = int(has["capacity"]["storage"].removesuffix("Gi")) >= _gib(pvc)
     has_modes = has["volumeMode"] == asked["volumeMode"] and {*has["accessModes"]} >= {*asked["accessModes"]}
     return is_enough and has_modes and not is_deleting(volume)
 
@@ -84,7 +84,7 @@ class ControlPlane:
             controllers = [
                 *((self._keep_replicas, each) for each in self.kube.objects.paths(STATEFUL_SETS)),
                 *((do, each) for each in self.kube.objects.paths(PODS) for do in (self._schedule, self._run)),
-                *((do, each) for each in self.kube.objects.paths(self.pvcs_path) for do in self._of_claims),
+                *((do, each) for each in self.kube.objects.paths(self.pvcs_path) for do in self._of_pvcs),
                 *((do, each) for each in self.kube.objects.paths(persistent_volume_path()) for do in self._of_volumes),
             ]
             for do, path in self.rng.sample(controllers, len(controllers)):
@@ -97,49 +97,49 @@ class ControlPlane:
         return self.due
 
     @property
-    def _of_claims(self):
-        return self._bind, self._provision, self._protect_claim
+    def _of_pvcs(self):
+        return self._bind, self._provision, self._protect_pvc
 
     @property
     def _of_volumes(self):
         return self._release, self._reclaim, self._protect_volume
 
-    def volume_of(self, claim_name, namespace="team"):
+    def volume_of(self, pvc_name, namespace="team"):
         """The PersistentVolume of a claim that is bound."""
-        claim = self.kube.get(pvc_path(namespace, claim_name))
-        if claim is None or claim["status"]["phase"] != "Bound":
+        pvc = self.kube.get(pvc_path(namespace, pvc_name))
+        if pvc is None or pvc["status"]["phase"] != "Bound":
             return None
-        return self.kube.get(persistent_volume_path(claim["spec"]["volumeName"]))
+        return self.kube.get(persistent_volume_path(pvc["spec"]["volumeName"]))
 
-    def enlarge(self, namespace, claim_name, request):
+    def enlarge(self, namespace, pvc_name, request):
         """A user raises the request of a bound claim, and external-resizer extends its volume."""
         change = {"spec": {"resources": {"requests": {"storage": request}}}}
-        gib = _gib(self.kube.merge_patch(pvc_path(namespace, claim_name), change))
-        volume = self.volume_of(claim_name, namespace)
+        gib = _gib(self.kube.merge_patch(pvc_path(namespace, pvc_name), change))
+        volume = self.volume_of(pvc_name, namespace)
         self.cloud.volumes[volume["spec"]["csi"]["volumeHandle"]].size_gib = gib
         self.kube.merge_patch(persistent_volume_path(name_of(volume)), {"spec": {"capacity": {"storage": f"{gib}Gi"}}})
 
     def _again(self, seconds):
         self.due = min(self.due, self.clock.seconds + seconds)
 
-    def _annotate(self, path, claim, name, value):
-        if _noted(claim).get(name) != value:
+    def _annotate(self, path, pvc, name, value):
+        if _noted(pvc).get(name) != value:
             self.kube.merge_patch(path, {"metadata": {"annotations": {name: value}}})
 
     def _let_go(self, path, raw, finalizer):
         if is_deleting(raw) and finalizer in (found := raw["metadata"]["finalizers"]):
             self.kube.merge_patch(path, {"metadata": {"finalizers": [each for each in found if each != finalizer]}})
 
-    def _class_of(self, claim):
-        return self.kube.objects[f"{CLASSES}/{claim['spec']['storageClassName']}"]
+    def _class_of(self, pvc):
+        return self.kube.objects[f"{CLASSES}/{pvc['spec']['storageClassName']}"]
 
-    def _waits_for_node(self, claim):
-        is_late = self._class_of(claim)["volumeBindingMode"] == "WaitForFirstConsumer"
-        return is_late and SELECTED_NODE not in _noted(claim)
+    def _waits_for_node(self, pvc):
+        is_late = self._class_of(pvc)["volumeBindingMode"] == "WaitForFirstConsumer"
+        return is_late and SELECTED_NODE not in _noted(pvc)
 
-    def _reserved_for(self, claim):
+    def _reserved_for(self, pvc):
         volumes = self.kube.stored(persistent_volume_path())
-        return next((each for each in volumes if _is_for(each, claim) and _fits(each, claim)), None)
+        return next((each for each in volumes if _is_for(each, pvc) and _fits(each, pvc)), None)
 
     # Pods.
 
@@ -152,10 +152,10 @@ class ControlPlane:
         if not spec["replicas"] or (pod and pod["status"]["phase"] != "Pending"):
             return
         for template in spec["volumeClaimTemplates"]:
-            claim = f"{name_of(template)}-{name}"
-            body = template | {"metadata": template["metadata"] | {"name": claim}}
+            pvc = f"{name_of(template)}-{name}"
+            body = template | {"metadata": template["metadata"] | {"name": pvc}}
             try:
-                own[claim] = self.kube.get(pvc_path("team", claim)) or self.kube.create(pvc_path("team"), body)
+                own[pvc] = self.kube.get(pvc_path("team", pvc)) or self.kube.create(pvc_path("team"), body)
             except Forbidden:
                 self._again(REFUSED_SECONDS)
                 return
@@ -168,13 +168,13 @@ class ControlPlane:
 
     def _schedule(self, path, pod):
         """The plugin volumebinding of the scheduler."""
-        claims = {each: self.kube.get(each) for each in (pvc_path("team", name) for name in claims_of(pod))}
-        if "nodeName" in pod["spec"] or not all(claims.values()) or any(map(is_deleting, claims.values())):
+        pvcs = {each: self.kube.get(each) for each in (pvc_path("team", name) for name in pvcs_of(pod))}
+        if "nodeName" in pod["spec"] or not all(pvcs.values()) or any(map(is_deleting, pvcs.values())):
             return
-        for where, claim in claims.items():
-            if not claim["spec"].get("volumeName") and self._waits_for_node(claim) and not self._reserved_for(claim):
-                self._annotate(where, claim, SELECTED_NODE, NODE)
-        if all(each["status"]["phase"] == "Bound" for each in claims.values()):
+        for where, pvc in pvcs.items():
+            if not pvc["spec"].get("volumeName") and self._waits_for_node(pvc) and not self._reserved_for(pvc):
+                self._annotate(where, pvc, SELECTED_NODE, NODE)
+        if all(each["status"]["phase"] == "Bound" for each in pvcs.values()):
             self.kube.merge_patch(path, {"spec": {"nodeName": NODE}})
 
     def _run(self, path, pod):
@@ -188,9 +188,9 @@ class ControlPlane:
             self.kube.drop(path)
             self._unmount(name)
         elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
-            if any(is_deleting(self.kube.objects[pvc_path("team", each)]) for each in claims_of(pod)):
+            if any(is_deleting(self.kube.objects[pvc_path("team", each)]) for each in pvcs_of(pod)):
                 return
-            handles = (self.volume_of(each)["spec"]["csi"]["volumeHandle"] for each in claims_of(pod))
+            handles = (self.volume_of(each)["spec"]["csi"]["volumeHandle"] for each in pvcs_of(pod))
             self.mounted[name] = [self.cloud.volumes[each] for each in handles]
             for volume in self.mounted[name]:
                 volume.status = "in-use"
@@ -209,57 +209,57 @@ class ControlPlane:
 
     # Claims.
 
-    def _bind(self, path, claim):
+    def _bind(self, path, pvc):
         """syncUnboundClaim of pkg/controller/volume/persistentvolume: a reserved volume comes before the provisioner."""
-        if claim["status"]["phase"] == "Bound":
+        if pvc["status"]["phase"] == "Bound":
             return
-        named = claim["spec"].get("volumeName")
-        volume = self.kube.get(persistent_volume_path(named)) if named else self._reserved_for(claim)
-        if volume and _is_for(volume, claim):
-            bound, about = {"status": {"phase": "Bound"}}, claim["metadata"]
+        named = pvc["spec"].get("volumeName")
+        volume = self.kube.get(persistent_volume_path(named)) if named else self._reserved_for(pvc)
+        if volume and _is_for(volume, pvc):
+            bound, about = {"status": {"phase": "Bound"}}, pvc["metadata"]
             reference = {"claimRef": {"uid": about["uid"], "resourceVersion": about["resourceVersion"]}}
             self.kube.merge_patch(persistent_volume_path(name_of(volume)), {"spec": reference, **bound})
             noted = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
             if not named:
                 noted = {"annotations": {**noted["annotations"], "pv.kubernetes.io/bound-by-controller": "yes"}}
             self.kube.merge_patch(path, {"metadata": noted, "spec": {"volumeName": name_of(volume)}, **bound})
-        elif not named and not self._waits_for_node(claim):
-            self._annotate(path, claim, PROVISIONER, DRIVER)
+        elif not named and not self._waits_for_node(pvc):
+            self._annotate(path, pvc, PROVISIONER, DRIVER)
 
-    def _provision(self, path, claim):
+    def _provision(self, path, pvc):
         """external-provisioner. It leaves a claim with a dataSourceRef of a foreign kind to a populator."""
-        spec, name = claim["spec"], f"pvc-{claim['metadata']['uid']}"
-        is_asked = PROVISIONER in _noted(claim) and not spec.get("volumeName") and "dataSourceRef" not in spec
+        spec, name = pvc["spec"], f"pvc-{pvc['metadata']['uid']}"
+        is_asked = PROVISIONER in _noted(pvc) and not spec.get("volumeName") and "dataSourceRef" not in spec
         if not is_asked or self.kube.get(persistent_volume_path(name)):
             return
-        volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=name, size_gib=_gib(claim), content="empty")
+        volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=name, size_gib=_gib(pvc), content="empty")
         if self.rng.random() < 0.7:  # it needs --extra-create-metadata
-            named = {"pvc/name": name_of(claim), "pvc/namespace": claim["metadata"]["namespace"], "pv/name": name}
+            named = {"pvc/name": name_of(pvc), "pvc/namespace": pvc["metadata"]["namespace"], "pv/name": name}
             volume.metadata = {f"csi.storage.k8s.io/{key}": value for key, value in named.items()}
-        of_class, csi = self._class_of(claim), {"driver": DRIVER, "volumeHandle": volume.id}
+        of_class, csi = self._class_of(pvc), {"driver": DRIVER, "volumeHandle": volume.id}
         if spec["volumeMode"] != "Block":
             csi["fsType"] = of_class["parameters"]["csi.storage.k8s.io/fstype"]
         made = {field: spec[field] for field in ("storageClassName", "accessModes", "volumeMode")} | {
             "csi": csi,
-            "capacity": {"storage": f"{_gib(claim)}Gi"},
+            "capacity": {"storage": f"{_gib(pvc)}Gi"},
             "persistentVolumeReclaimPolicy": of_class["reclaimPolicy"],
-            "claimRef": {field: claim["metadata"][field] for field in ("namespace", "name", "uid")},
+            "claimRef": {field: pvc["metadata"][field] for field in ("namespace", "name", "uid")},
         }
         metadata = {"name": name, "annotations": {PROVISIONED_BY: DRIVER}}
         self.kube.create(persistent_volume_path(), {"metadata": metadata, "spec": made})
         self.history.append("provision")
         self.on_provision(volume)
 
-    def _protect_claim(self, path, claim):
+    def _protect_pvc(self, path, pvc):
         """pkg/controller/volume/pvcprotection: only a scheduled Pod holds a claim."""
-        if not any("nodeName" in pod["spec"] and name_of(claim) in claims_of(pod) for pod in self.kube.stored(PODS)):
-            self._let_go(path, claim, CLAIM_PROTECTION)
+        if not any("nodeName" in pod["spec"] and name_of(pvc) in pvcs_of(pod) for pod in self.kube.stored(PODS)):
+            self._let_go(path, pvc, PVC_PROTECTION)
 
     def _collect_garbage(self):
-        claims = {each["metadata"]["uid"] for each in self.kube.stored(pvc_path("team"))}
+        pvcs = {each["metadata"]["uid"] for each in self.kube.stored(pvc_path("team"))}
         for raw in self.kube.stored(kind_path("VolumeRestore", "team")):
             owners = {each["uid"] for each in raw["metadata"].get("ownerReferences", ()) if each["apiVersion"] == "v1"}
-            if owners and not owners & claims and not is_deleting(raw):
+            if owners and not owners & pvcs and not is_deleting(raw):
                 self.kube.remove(object_path("VolumeRestore", "team", name_of(raw)))
 
     # PersistentVolumes.
@@ -270,8 +270,8 @@ class ControlPlane:
         if "uid" not in wanted:
             phase = "Available"
         else:
-            claim = self.kube.get(pvc_path(wanted["namespace"], wanted["name"]))
-            if not (claim and _is_for(volume, claim) and claim["spec"].get("volumeName") in (None, name_of(volume))):
+            pvc = self.kube.get(pvc_path(wanted["namespace"], wanted["name"]))
+            if not (pvc and _is_for(volume, pvc) and pvc["spec"].get("volumeName") in (None, name_of(volume))):
                 phase = "Released"
         if phase != volume["status"]["phase"]:
             self.kube.merge_patch(path, {"status": {"phase": phase}})

@@ -149,7 +149,7 @@ class TwoTeams(SharedCluster):
         super().__init__(clock, folder)
         self.cloud.flattens_clones = True
         self.kube._tell = partial(self._record_write, self.kube._tell)
-        self.on_tick = self._record_events
+        self.on_reconciliation = self._record_events
         self.add_namespace("outsider")
         self._add_other_team()
         self._add_team()

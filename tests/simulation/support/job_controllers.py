@@ -3,10 +3,10 @@
 from datetime import datetime
 
 from cinderbank.kube.paths import jobs_path, kind_path, pvc_path
-from tests.simulation.support.control_plane import PODS, ControlPlane, claims_of, is_deleting, name_of
+from tests.simulation.support.control_plane import PODS, ControlPlane, is_deleting, name_of, pvcs_of
 
 JOBS = jobs_path("team")
-CLAIMS = pvc_path("team")
+PVCS = pvc_path("team")
 
 
 def _owner(kind, raw):
@@ -24,7 +24,7 @@ class PlaneWithJobs(ControlPlane):
             for job in self.kube.stored(JOBS):
                 self._run_job(job)
             for pod in self.kube.stored(PODS):
-                self._create_ephemeral_claims(pod)
+                self._create_ephemeral_pvcs(pod)
         super().work()
         for job in self.kube.stored(JOBS):
             self._again(max(self._seconds_left(job), 0))
@@ -47,13 +47,13 @@ class PlaneWithJobs(ControlPlane):
         if pod is None or is_deleting(pod) or self._seconds_left(job) <= 0:
             self.kube.remove(f"{JOBS}/{name_of(job)}")
 
-    def _create_ephemeral_claims(self, pod):
+    def _create_ephemeral_pvcs(self, pod):
         """pkg/controller/volume/ephemeral."""
-        for name, volume in zip(claims_of(pod), pod["spec"].get("volumes", ()), strict=True):
-            if "ephemeral" in volume and not is_deleting(pod) and not self.kube.get(f"{CLAIMS}/{name}"):
+        for name, volume in zip(pvcs_of(pod), pod["spec"].get("volumes", ()), strict=True):
+            if "ephemeral" in volume and not is_deleting(pod) and not self.kube.get(f"{PVCS}/{name}"):
                 template = volume["ephemeral"]["volumeClaimTemplate"]
                 metadata = template["metadata"] | {"name": name, "ownerReferences": [_owner("Pod", pod)]}
-                self.kube.create(CLAIMS, template | {"metadata": metadata})
+                self.kube.create(PVCS, template | {"metadata": metadata})
 
     def _run(self, path, pod):
         container = pod["spec"]["containers"][0]
@@ -75,7 +75,7 @@ class PlaneWithJobs(ControlPlane):
 
     def _collect_garbage(self):
         """pkg/controller/garbagecollector, with background propagation."""
-        collections = (JOBS, PODS, CLAIMS, kind_path("VolumeRestore", "team"))
+        collections = (JOBS, PODS, PVCS, kind_path("VolumeRestore", "team"))
         objects = {f"{each}/{name_of(raw)}": raw for each in collections for raw in self.kube.stored(each)}
         uids = {raw["metadata"]["uid"] for raw in objects.values()}
         for path, raw in objects.items():

@@ -113,7 +113,7 @@ class RecoverySite(OtherSite):
         drivers = [{"name": DRIVER, "nodeID": "node"}]
         self.kube.create("/apis/storage.k8s.io/v1/csinodes", {"metadata": {"name": NODE}, "spec": {"drivers": drivers}})
         self.kube.apply = self.faults.effect("write_status")(self.kube.apply)
-        self.on_tick = lambda key: self._serve_devices()
+        self.on_reconciliation = lambda key: self._serve_devices()
         self.add_bank("main", site="recovery", accessMode="ReadOnly")
 
     def require(self, holds, violation):
@@ -126,11 +126,11 @@ class RecoverySite(OtherSite):
         for path in [
             each for each in self.kube.objects.paths("/persistentvolumeclaims") if "cinderbank-device-" in each
         ]:
-            claim = self.kube.objects[path]
-            name = claim["metadata"]["name"]
-            if is_deleting(claim):
+            pvc = self.kube.objects[path]
+            name = pvc["metadata"]["name"]
+            if is_deleting(pvc):
                 self.kube.drop(path)
-            elif "volumeName" not in claim["spec"] and self.kube.get(persistent_volume_path(name)):
+            elif "volumeName" not in pvc["spec"] and self.kube.get(persistent_volume_path(name)):
                 self.kube.merge_patch(path, {"spec": {"volumeName": name}})
                 self.kube.merge_patch(persistent_volume_path(name), {"metadata": {"finalizers": [ATTACHER]}})
         for raw in self.kube.stored(persistent_volume_path()):
@@ -202,7 +202,7 @@ class RecoverySite(OtherSite):
 def fail_over_to_a_standby(life):
     """An act of a life. B follows one more run, has a mishap, and takes over. Then it is dismantled."""
     team, rng = life.team, random.Random(life.rng.random())
-    if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_claims:
+    if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_pvcs:
         return False
     runs = [protect(life)]
     other = RecoverySite(team, rng.choice(("Ceph", "Device")), rng)

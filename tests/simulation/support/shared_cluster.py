@@ -76,7 +76,7 @@ class SharedCluster(SimulatedSite):
 
     def new_cluster(self):
         super().new_cluster()
-        self.may_watch_claims = True
+        self.may_watch_pvcs = True
         for name in ("kube-system", self.operator_namespace):
             self.add_namespace(name)
         for name, data in SECRETS.items():

@@ -136,7 +136,7 @@ class FakeClouds:
         return SimpleNamespace(
             **self.clients,
             **place,
-            whereabouts="here",
+            location="here",
             secret=secret,
             name=cloud_name,
             authorities=None,
@@ -222,11 +222,11 @@ class OnFakes(Operator):
             if (key := self._queue.take_due()) is None:
                 ends = (at for jobs in site.jobs.values() for at in jobs.ends().values())
                 return min([self._queue._next_due_at(), site.watches.due_at(), *ends])
-            self._tick(key, may_doze)
+            self._reconcile(key, may_doze)
         raise AssertionError(f"the operator never rests: {key}")
 
-    def _tick(self, key, may_doze):
-        self.site.ticks[key.kind] += 1
+    def _reconcile(self, key, may_doze):
+        self.site.reconciliations[key.kind] += 1
         self.site.watches.count_lag()
         try:
             seconds = self._process_key(key)
@@ -239,7 +239,7 @@ class OnFakes(Operator):
         if key.kind in RUNS and (seconds or 0) >= 1 and (held := self._seconds_in_stage(key)) > self.site.exact_seconds:
             seconds = max(seconds, min(held, HOUR / 2))  # for the same reason
         self._queue.done(key, seconds)
-        self.site.on_tick(key)
+        self.site.on_reconciliation(key)
 
     def _seconds_in_stage(self, key):
         status, now = self.site.status(key), self.site.clock.seconds
@@ -265,8 +265,8 @@ class SimulatedSite:
         self.kill_chance = 0
         self.stores = defaultdict(lambda: SimulatedStore(clock, self.faults))
         self.jobs = defaultdict(lambda: self.job_runner(self))
-        self.ticks = defaultdict(int)
-        self.on_backup = self.on_tick = lambda *_: None
+        self.reconciliations = defaultdict(int)
+        self.on_backup = self.on_reconciliation = lambda *_: None
         self.invariants = None
         """The RestoreInvariants of a simulation. Fixed scenarios have their own assertions."""
         self.beside = []
@@ -285,7 +285,7 @@ class SimulatedSite:
             del self.kube.objects[path]
         for each in ALL_RESOURCES:
             self.kube.put(crd_path(each.kind), {"metadata": {}})
-        self.may_watch_claims = self.fate.random() < 0.7
+        self.may_watch_pvcs = self.fate.random() < 0.7
         self.restart()
 
     def store_at(self, location):

@@ -76,13 +76,13 @@ class Source:
         self.bank.open_session(model.site, request.backup_id, volume_id)
         meter = ProgressMeter(model.size_bytes, lambda progress: None)
         run_backup(request, self.bank, glance.api(), meter, Geometry(model.size_bytes, 4 * MIB))
-        self.bank.seal(model.site, request.backup_id, volume_id)
+        self.bank.commit(model.site, request.backup_id, volume_id)
 
 
 def record_writes(site, note):
     """Includes the Events that the operator's rate limit would drop."""
     kube, events = site.kube, site.operator._context.events._queue
-    changed, usual = kube._changed, site.on_tick
+    changed, usual = kube._changed, site.on_reconciliation
 
     def noting(path, raw):
         note("write", path, raw)
@@ -98,7 +98,7 @@ def record_writes(site, note):
         if raw.get("kind") in KINDS:
             note("exists", path, raw)
     events.queue.clear()
-    kube._changed, site.on_tick = noting, note_events
+    kube._changed, site.on_reconciliation = noting, note_events
 
 
 def main(output, count, minutes, folder):

@@ -32,11 +32,11 @@ from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE, STATEF
 
 SAMPLES = Path(__file__).parents[3] / "deploy/samples"
 SITE = "site-a"
-CLAIMS = {"data-db-0": ("Filesystem", "xfs"), "wal": ("Block", None)}
+PVCS = {"data-db-0": ("Filesystem", "xfs"), "wal": ("Block", None)}
 PODS = ("db-0", "wal-0")
 LABELS = {"app": "db", "app.kubernetes.io/managed-by": "Helm"}
 ANNOTATIONS = {"meta.helm.sh/release-name": "db"}
-DISKS = {"db": tuple(CLAIMS), "web": ("web-root", "web-data"), "nightly": ("files", "mail")}
+DISKS = {"db": tuple(PVCS), "web": ("web-root", "web-data"), "nightly": ("files", "mail")}
 GROUPS = ("db", "web")
 """The applications whose volumes form a consistency group."""
 MAX_RUNS_BACK = 2
@@ -91,7 +91,7 @@ class Team:
         """By name; and by the id of each volume that they have had."""
         self.kept, self.way_back = {}, None
         """The content of the volumes that claims had, by id. And the last swap, with the volumes before it."""
-        self.has_empty_claims, self.empty_until = False, None
+        self.has_empty_pvcs, self.empty_until = False, None
         self.backed_up = set()
         """Ids of volumes, also of empty ones and of copies."""
         self.policies = {}
@@ -131,7 +131,7 @@ class Team:
 
     def take_empty_volumes(self):
         """Their backups are not noted."""
-        self.has_empty_claims = True
+        self.has_empty_pvcs = True
         for disk in self.of("db"):
             disk.volume = self.volume_of(disk)
 
@@ -193,8 +193,8 @@ class Team:
     def stored(self, disk):
         """Its backups in the bank, damaged ones too, newest first."""
         there = self.site.stores["cinderbank"].objects
-        sealed = (each for each in disk.backups if layout.commit_record(SITE, each.id, each.volume_id) in there)
-        found = (each for each in sealed if layout.tombstone(SITE, each.id) not in there)
+        committed = (each for each in disk.backups if layout.commit_record(SITE, each.id, each.volume_id) in there)
+        found = (each for each in committed if layout.tombstone(SITE, each.id) not in there)
         return sorted(found, key=lambda each: each.at, reverse=True)
 
     def whole(self, disk):
@@ -307,13 +307,13 @@ class Team:
         for app, raw in self.policies.items():
             self.kube.put(object_path("VolumeBackupPolicy", "team", app), raw)
         source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}
-        data, wal = (self._claim(disk, source if fills else {}) for disk in self.of("db"))
+        data, wal = (self._pvc(disk, source if fills else {}) for disk in self.of("db"))
         self.kube.create(pvc_path("team"), wal)
         self._stateful_set("db", [deep_merge(data, {"metadata": {"name": "data"}})], [])
         self._stateful_set("wal", [], [{"persistentVolumeClaim": {"claimName": "wal"}}])
 
-    def _claim(self, disk, more):
-        spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": CLAIMS[disk.name][0]}
+    def _pvc(self, disk, more):
+        spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": PVCS[disk.name][0]}
         spec["resources"] = {"requests": {"storage": f"{disk.size_gib}Gi"}}
         return {"metadata": {"name": disk.name, "labels": LABELS, "annotations": ANNOTATIONS}, "spec": spec | more}
 
@@ -346,8 +346,8 @@ class Team:
         short = {"drill": None, "jitter": None, "retention": rules | {"keepLast": self.rng.choice((1, 2))}}
         hook = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": "lock", "after": "unlock"}
         hooks = {"template": {"spec": {"hooks": [hook | {"onError": self.rng.choice(("Fail", "Continue"))}]}}}
-        claims = {"metadata": None, "persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
-        self._apply("policy", "team", "db", short | hooks | {"selector": claims})
+        pvcs = {"metadata": None, "persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
+        self._apply("policy", "team", "db", short | hooks | {"selector": pvcs})
         self._apply("policy", "team", "web", short | {"selector": {"metadata": None, "servers": {"names": ["web"]}}})
 
     def _apply(self, sample, namespace, name, spec):

@@ -205,7 +205,7 @@ class Watches:
 
     def watch(self, path, version, seconds):
         connection = self.connections[_plural(path)]
-        if _plural(path) == "persistentvolumeclaims" and not self.site.may_watch_claims:
+        if _plural(path) == "persistentvolumeclaims" and not self.site.may_watch_pvcs:
             connection.is_open = True  # and never gets an event, so that the futile retries are left out
             raise Forbidden("the operator may not watch PVCs", status_code=403)
         return connection.arrivals()
@@ -239,5 +239,5 @@ class Watches:
                 assert known[key] == summarize(raw), f"view: a list has put back an older version of {key}"
 
 
-def _plural(collection):
-    return collection.rpartition("/")[2]
+def _plural(gc):
+    return gc.rpartition("/")[2]

@@ -24,8 +24,8 @@ CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 
 
 def backup(**fields: Any) -> dict[str, Any]:
-    least = {"source": {"volumeID": VOLUME}, "cloudCredentialsRef": CLOUD, "bankRef": {"name": "main"}}
-    return {**least, **fields}
+    minimum = {"source": {"volumeID": VOLUME}, "cloudCredentialsRef": CLOUD, "bankRef": {"name": "main"}}
+    return {**minimum, **fields}
 
 
 def restore(**fields: Any) -> dict[str, Any]:
@@ -33,8 +33,8 @@ def restore(**fields: Any) -> dict[str, Any]:
 
 
 def bank(s3: dict[str, Any] | None = None, **fields: Any) -> dict[str, Any]:
-    least = {"endpoint": "https://s3.example.org:9000", "bucket": "backups", "credentialsSecretRef": {"name": "bank"}}
-    return {"site": "paris-1", "s3": {**least, **(s3 or {})}, **fields}
+    minimum = {"endpoint": "https://s3.example.org:9000", "bucket": "backups", "credentialsSecretRef": {"name": "bank"}}
+    return {"site": "paris-1", "s3": {**minimum, **(s3 or {})}, **fields}
 
 
 def test_the_least_backup() -> None:
@@ -131,7 +131,7 @@ def test_a_full_restore() -> None:
         size_gib=7,
         metadata={"a": "b"},
         bootable=False,
-        claim=PvcRequest("data", "", ("ReadWriteMany",), VolumeMode.BLOCK, "xfs", ReclaimPolicy.DELETE),
+        pvc=PvcRequest("data", "", ("ReadWriteMany",), VolumeMode.BLOCK, "xfs", ReclaimPolicy.DELETE),
         cancel=True,
         on_delete=OnDelete.DELETE,
         timeouts=RunTimeouts(image=timedelta(hours=2)),
@@ -161,12 +161,12 @@ def test_a_restore_by_what_is_known() -> None:
     )
 
 
-def test_a_backup_of_a_claim_and_the_least_restore_into_one() -> None:
+def test_a_backup_of_a_pvc_and_the_least_restore_into_one() -> None:
     raw = backup(source={"persistentVolumeClaim": {"name": "data"}})
     request = VolumeBackupSpec.read(raw, "spec").to_request("nightly")
-    assert (request.claim_name, request.volume_id, request.volume_name) == ("data", None, None)
+    assert (request.pvc_name, request.volume_id, request.volume_name) == ("data", None, None)
     into = restore(target={"persistentVolumeClaim": {"name": "data"}})
-    assert VolumeRestoreSpec.read(into, "spec").to_request(BACKUP, "main").claim == PvcRequest("data")
+    assert VolumeRestoreSpec.read(into, "spec").to_request(BACKUP, "main").pvc == PvcRequest("data")
 
 
 def test_fields_of_a_newer_release_are_dropped() -> None:

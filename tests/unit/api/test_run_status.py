@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from cinderbank.api.run_status import format_short_duration, transfer_progress_status
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.errors import BrokenInvariant, InvalidSpec
 from cinderbank.facts import (
     ChunkPresence,
@@ -28,7 +28,7 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlacement
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from cinderbank.runs.pvc.interface import PvcVolume, VolumeMode
 from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunReport, StepIntent, TempResource, Transport
 from cinderbank.size_format import format_binary_size
@@ -67,7 +67,7 @@ outcomes = st.builds(
     final=st.booleans(),
 )
 object_names = st.sampled_from(["data", "pvc-1", "a.b-c"])
-claims = st.builds(
+pvcs = st.builds(
     PvcVolume,
     name=object_names,
     persistent_volume=object_names,
@@ -76,8 +76,8 @@ claims = st.builds(
     volume_mode=st.sampled_from(VolumeMode),
     fs_type=st.sampled_from(["", "xfs"]),
 )
-run_memories: dict[str, Any] = {
-    "claim": st.none() | claims,
+run_states: dict[str, Any] = {
+    "pvc": st.none() | pvcs,
     "backup_id": st.none() | st.from_regex(r"[0-9A-HJKMNP-TV-Z]{26}", fullmatch=True),
     "site": st.none() | st.from_regex(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", fullmatch=True),
     "started_at": times,
@@ -98,9 +98,9 @@ run_memories: dict[str, Any] = {
     "outcome": st.none() | outcomes,
     "completed_at": times,
 }
-backup_memories = st.builds(
-    BackupMemory,
-    **run_memories,
+backup_states = st.builds(
+    BackupState,
+    **run_states,
     manifest_digest=st.none() | st.from_regex(r"sha256:[0-9a-f]{64}", fullmatch=True),
     base_id=st.none() | st.from_regex(r"[0-7][0-9A-HJKMNP-TV-Z]{25}", fullmatch=True),
 )
@@ -139,9 +139,9 @@ plans = st.builds(
     chunks=st.builds(ChunkPresence, counts, counts, counts, words),
     warnings=warned,
 )
-restore_memories = st.builds(
-    RestoreMemory,
-    **run_memories,
+restore_states = st.builds(
+    RestoreState,
+    **run_states,
     image_proven=st.none() | ids,
     created_volume_id=st.none() | ids,
     lost=st.none() | lost,
@@ -156,23 +156,23 @@ def report(phase: Phase = Phase.PENDING, *conditions: Condition, **more: Any) ->
     return RunReport(phase, conditions, **more)
 
 
-@given(backup_memories)
-def test_a_backup_s_memory_survives_its_status(memory: BackupMemory) -> None:
-    status = VolumeBackupStatus.of(memory, report(), None, 1, NOW)
-    assert VolumeBackupStatus.remembered(json.loads(json.dumps(status.dump()))) == memory
+@given(backup_states)
+def test_a_backup_s_memory_survives_its_status(state: BackupState) -> None:
+    status = VolumeBackupStatus.of(state, report(), None, 1, NOW)
+    assert VolumeBackupStatus.remembered(json.loads(json.dumps(status.dump()))) == state
 
 
-@given(restore_memories)
-def test_a_restore_s_memory_survives_its_status(memory: RestoreMemory) -> None:
-    status = VolumeRestoreStatus.of(memory, report(), None, 1, NOW)
-    assert VolumeRestoreStatus.remembered(json.loads(json.dumps(status.dump()))) == memory
+@given(restore_states)
+def test_a_restore_s_memory_survives_its_status(state: RestoreState) -> None:
+    status = VolumeRestoreStatus.of(state, report(), None, 1, NOW)
+    assert VolumeRestoreStatus.remembered(json.loads(json.dumps(status.dump()))) == state
 
 
 def test_what_nobody_has_written_is_an_empty_memory() -> None:
     unseen = {"phase": "Pending", "conditions": [{"type": "Ready", "status": "Unknown"}]}
     for status in (None, {}, unseen):
-        assert VolumeBackupStatus.remembered(status) == BackupMemory()
-        assert VolumeRestoreStatus.remembered(status) == RestoreMemory()
+        assert VolumeBackupStatus.remembered(status) == BackupState()
+        assert VolumeRestoreStatus.remembered(status) == RestoreState()
 
 
 @pytest.mark.parametrize(
@@ -189,8 +189,8 @@ def test_what_nobody_has_written_is_an_empty_memory() -> None:
     ],
 )
 def test_nonsense_in_what_we_only_tell_stops_nothing(status: dict[str, Any]) -> None:
-    assert VolumeBackupStatus.remembered(status) == BackupMemory()
-    assert VolumeBackupStatus.of(BackupMemory(), report(), status, 1, NOW).phase is Phase.PENDING
+    assert VolumeBackupStatus.remembered(status) == BackupState()
+    assert VolumeBackupStatus.of(BackupState(), report(), status, 1, NOW).phase is Phase.PENDING
 
 
 @pytest.mark.parametrize(
@@ -225,30 +225,30 @@ READY = Condition("Ready", "False", "InProgress", "copying")
 
 
 def test_a_condition_s_time_is_that_of_its_status() -> None:
-    first = VolumeBackupStatus.of(BackupMemory(), report(Phase.QUEUED, READY), None, 1, NOW).dump()
+    first = VolumeBackupStatus.of(BackupState(), report(Phase.QUEUED, READY), None, 1, NOW).dump()
     assert first["conditions"][0]["lastTransitionTime"] == "2026-11-22T20:00:00Z"
 
     reworded = replace(READY, reason="Waiting", message="for a slot")
-    second = VolumeBackupStatus.of(BackupMemory(), report(Phase.QUEUED, reworded), first, 2, LATER).dump()
+    second = VolumeBackupStatus.of(BackupState(), report(Phase.QUEUED, reworded), first, 2, LATER).dump()
     assert second["conditions"][0]["lastTransitionTime"] == "2026-11-22T20:00:00Z"
     assert second["conditions"][0]["observedGeneration"] == 2
 
     done = replace(READY, status="True", reason="Completed")
-    third = VolumeBackupStatus.of(BackupMemory(), report(Phase.COMPLETED, done), second, 2, LATER).dump()
+    third = VolumeBackupStatus.of(BackupState(), report(Phase.COMPLETED, done), second, 2, LATER).dump()
     assert third["conditions"][0]["lastTransitionTime"] == "2026-11-22T21:00:00Z"
 
 
 def test_a_long_message_does_not_get_the_status_refused() -> None:
     long = "x" * 100_000
-    memory = BackupMemory(last_error=RecordedError("R", long, NOW, True))
-    status = VolumeBackupStatus.of(memory, report(Phase.QUEUED, replace(READY, message=long)), None, 1, NOW).dump()
+    state = BackupState(last_error=RecordedError("R", long, NOW, True))
+    status = VolumeBackupStatus.of(state, report(Phase.QUEUED, replace(READY, message=long)), None, 1, NOW).dump()
     assert len(status["lastError"]["message"]) == 32768
     assert len(status["conditions"][0]["message"]) == 32768
 
 
 def test_a_memory_that_no_schema_holds_is_our_bug() -> None:
     with pytest.raises(BrokenInvariant, match="does not fit"):
-        VolumeBackupStatus.of(BackupMemory(site="NO SITE"), report(), None, 1, NOW)
+        VolumeBackupStatus.of(BackupState(site="NO SITE"), report(), None, 1, NOW)
 
 
 def test_temporaries_are_told() -> None:
@@ -257,7 +257,7 @@ def test_temporaries_are_told() -> None:
         TempResource("volume", VolumeId("v1"), ""),
         TempResource("image", ImageId("i1"), "n"),
     )
-    status = VolumeBackupStatus.of(BackupMemory(), report(temporaries=found), None, 1, NOW).dump()
+    status = VolumeBackupStatus.of(BackupState(), report(temporaries=found), None, 1, NOW).dump()
     assert status["temporaries"][0] == {"kind": "snapshot", "id": "s1", "name": "n"}
     assert len(status["temporaries"]) == 3
 
@@ -266,15 +266,15 @@ HALF = TransferProgress(1000, 410, rate_bytes_per_second=212 * 2**20, eta_second
 
 
 def test_progress_stays_to_be_seen_when_the_transfer_has_ended() -> None:
-    moving = VolumeBackupStatus.of(BackupMemory(), report(Phase.TRANSFERRING, progress=HALF), None, 1, NOW).dump()
+    moving = VolumeBackupStatus.of(BackupState(), report(Phase.TRANSFERRING, progress=HALF), None, 1, NOW).dump()
     assert moving["progress"]["summary"] == "41 %  212 MiB/s  ETA 3m"
 
-    failed = VolumeBackupStatus.of(BackupMemory(), report(Phase.FAILED), moving, 1, NOW).dump()
+    failed = VolumeBackupStatus.of(BackupState(), report(Phase.FAILED), moving, 1, NOW).dump()
     assert failed["progress"]["summary"] == "41 %"
     assert failed["progress"]["rateBytesPerSecond"] == 0
     assert "etaSeconds" not in failed["progress"]
 
-    done = VolumeBackupStatus.of(BackupMemory(), report(Phase.COMPLETED), moving, 1, NOW).dump()
+    done = VolumeBackupStatus.of(BackupState(), report(Phase.COMPLETED), moving, 1, NOW).dump()
     assert done["progress"]["summary"] == "100 %"
     assert done["progress"]["bytesProcessed"] == 1000
 

@@ -51,7 +51,7 @@ def assert_are_read_whole(objects):
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_what_has_completed_needs_no_tick(release):
+def test_what_has_completed_needs_no_reconciliation(release):
     completed = [each for each in stored(release, "cluster") if each["status"].get("phase") == "Completed"]
     assert {each["kind"] for each in completed} == {"VolumeBackup", "VolumeRestore", "BankCheck"}
     assert all(summarize(each).finished for each in completed)

@@ -18,10 +18,10 @@ from tests.builders import (
     identity,
     image,
     intent,
-    memory,
     seen,
     snapshot,
     snapshotted,
+    state,
 )
 from tests.fakes.clock import START
 from tests.tables import for_each_row
@@ -35,28 +35,28 @@ SHELVED = replace(IDLE, status="SHELVED")
 QUEUED = RootImage("image", "root", "queued", "disk", 1)
 ACTIVE = replace(QUEUED, status="available")
 IMPORTING = replace(QUEUED, is_importing=True)
-NEW = memory()
+NEW = state()
 
 
 def requested(seconds_ago, tries=1):
-    return memory(seen(intents.SNAPSHOT, at=START - timedelta(seconds=seconds_ago), tries=tries))
+    return state(seen(intents.SNAPSHOT, at=START - timedelta(seconds=seconds_ago), tries=tries))
 
 
 def busy_for(seconds):
-    return memory(intent(intents.BUSY, at=START - timedelta(seconds=seconds)))
+    return state(intent(intents.BUSY, at=START - timedelta(seconds=seconds)))
 
 
 def refused(reason, failures=1):
-    return memory(last_error=RecordedError(reason, "no", START, True), failures=failures)
+    return state(last_error=RecordedError(reason, "no", START, True), failures=failures)
 
 
 def unanswered(tries):
-    return memory(intent(intents.LOST + intents.SNAPSHOT, tries=tries))
+    return state(intent(intents.LOST + intents.SNAPSHOT, tries=tries))
 
 
 def observed(state, server, *images, retry_limit=3, **changes):
     request = backup_request(root_disk_of=IDLE.id, retry_limit=retry_limit)
-    return backup_observed(request=request, memory=state, server=server, snapshots=images, **changes)
+    return backup_observed(request=request, state=state, server=server, snapshots=images, **changes)
 
 
 STEPS = {
@@ -65,10 +65,7 @@ STEPS = {
         observed(NEW, replace(IDLE, status="MIGRATING", task_state=None)),
         "wait VolumeBusy",
     ),
-    "a request without effect is no try": (
-        observed(memory(intent(intents.SNAPSHOT, tries=2)), IDLE),
-        "CreateRootImage",
-    ),
+    "a request without effect is no try": (observed(state(intent(intents.SNAPSHOT, tries=2)), IDLE), "CreateRootImage"),
     "a stopped server": (observed(NEW, replace(IDLE, status="SHUTOFF")), "CreateRootImage"),
     "no server": (observed(NEW, None), "fail ServerNotFound"),
     "a shelved server": (observed(NEW, SHELVED), "fail ServerNotReady"),
@@ -78,7 +75,7 @@ STEPS = {
     "another task for too long": (observed(busy_for(11 * MINUTE), MIGRATING), "fail ServerNotReady"),
     "another image": (observed(busy_for(6 * HOUR), COPYING), "wait VolumeBusy"),
     "another image for too long": (observed(busy_for(7 * HOUR), COPYING), "fail ServerNotReady"),
-    "the image may still appear": (observed(memory(intent(intents.SNAPSHOT, at=START)), IDLE), "wait Settling"),
+    "the image may still appear": (observed(state(intent(intents.SNAPSHOT, at=START)), IDLE), "wait Settling"),
     "Nova has yet to set its task": (observed(requested(30), IDLE, QUEUED), "wait Snapshotting"),
     "Nova copies for minutes": (observed(requested(3 * MINUTE), COPYING, QUEUED), "wait Snapshotting"),
     "Nova copies for hours": (observed(requested(6 * HOUR), COPYING, QUEUED), "wait Snapshotting"),

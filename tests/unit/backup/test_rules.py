@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from cinderbank.backup import steps as b
-from cinderbank.backup.rules import next_step, with_updated_memory
-from cinderbank.backup.steps import BackupMemory, DeletionPolicy, Incremental
+from cinderbank.backup.rules import next_step, with_updated_state
+from cinderbank.backup.steps import BackupState, DeletionPolicy, Incremental
 from cinderbank.facts import (
     GIB,
     BankFacts,
@@ -23,7 +23,7 @@ from cinderbank.facts import (
 )
 from cinderbank.runs import steps
 from cinderbank.runs.rules import existing_images
-from cinderbank.runs.state import Memory, Phase, RecordedError, RunOutcome, Transport
+from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunState, Transport
 from cinderbank.runs.steps import ChooseTransport
 from cinderbank.runs.transport.glance import UploadToImage
 from tests.builders import (
@@ -34,25 +34,25 @@ from tests.builders import (
     identity,
     image,
     intent,
-    memory,
     seen,
     snapshot,
     snapshotted,
+    state,
     temporary_volume,
     volume,
 )
 from tests.fakes.clock import START
 from tests.sweeps import sample_and_all
 
-SEALED = BankFacts(manifest=True, sealed=True)
+COMMITTED = BankFacts(manifest=True, committed=True)
 PLANTED = "the manifest is not encrypted, and this bank has a key"
-PLANTED_AND_SEALED = BankFacts(True, True, sealed=True, not_ours=PLANTED)
+PLANTED_AND_COMMITTED = BankFacts(True, True, committed=True, not_ours=PLANTED)
 COMPLETED = RunOutcome(Phase.COMPLETED, "Committed", "", LONG_AGO)
 FAILED = RunOutcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
 RUNNING = JobRunning(None, moved_at=START)
 SUCCEEDED = TransferSucceeded(TransferProgress(GIB, GIB), "abc")
 JUST_NOW = START - timedelta(seconds=3)
-NEW = BackupMemory()
+NEW = BackupState()
 
 
 def final(outcome: RunOutcome) -> RunOutcome:
@@ -74,17 +74,17 @@ def vdi(status: str = "active", **changes: Any) -> Any:
 
 ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     # ended
-    ("done", {"memory": memory(outcome=final(COMPLETED)), "identity": identity(has_finalizer=False)}, steps.Idle),
-    ("done, Retain", {"memory": memory(outcome=final(COMPLETED))}, steps.RemoveFinalizer),
+    ("done", {"state": state(outcome=final(COMPLETED)), "identity": identity(has_finalizer=False)}, steps.Idle),
+    ("done, Retain", {"state": state(outcome=final(COMPLETED))}, steps.RemoveFinalizer),
     (
         "done, Delete",
-        {"memory": memory(outcome=final(COMPLETED)), **request(deletion_policy=DeletionPolicy.DELETE)},
+        {"state": state(outcome=final(COMPLETED)), **request(deletion_policy=DeletionPolicy.DELETE)},
         steps.Idle,
     ),
     (
         "done, policy changed to Delete",
         {
-            "memory": memory(outcome=final(COMPLETED)),
+            "state": state(outcome=final(COMPLETED)),
             "identity": identity(has_finalizer=False),
             **request(deletion_policy=DeletionPolicy.DELETE),
         },
@@ -93,7 +93,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     (
         "deleted, Delete",
         {
-            "memory": memory(outcome=final(COMPLETED)),
+            "state": state(outcome=final(COMPLETED)),
             "identity": identity(deleting=True),
             **request(deletion_policy=DeletionPolicy.DELETE),
         },
@@ -102,7 +102,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     (
         "deleted, Delete, freed",
         {
-            "memory": memory(seen("free"), outcome=final(COMPLETED)),
+            "state": state(seen("free"), outcome=final(COMPLETED)),
             "identity": identity(deleting=True),
             **request(deletion_policy=DeletionPolicy.DELETE),
         },
@@ -111,7 +111,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     (
         "deleted, Delete, held",
         {
-            "memory": memory(outcome=final(COMPLETED)),
+            "state": state(outcome=final(COMPLETED)),
             "identity": identity(deleting=True),
             **request(deletion_policy=DeletionPolicy.DELETE, hold=True),
         },
@@ -119,46 +119,46 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ),
     (
         "deleted, Retain",
-        {"memory": memory(outcome=final(COMPLETED)), "identity": identity(deleting=True)},
+        {"state": state(outcome=final(COMPLETED)), "identity": identity(deleting=True)},
         steps.RemoveFinalizer,
     ),
     (
         "failed, Delete: nothing is in the bank",
-        {"memory": memory(outcome=final(FAILED)), **request(deletion_policy=DeletionPolicy.DELETE)},
+        {"state": state(outcome=final(FAILED)), **request(deletion_policy=DeletionPolicy.DELETE)},
         steps.RemoveFinalizer,
     ),
     # untouched
     (
         "deleted before it began",
-        {"memory": NEW, "identity": identity(deleting=True, has_finalizer=False)},
+        {"state": NEW, "identity": identity(deleting=True, has_finalizer=False)},
         steps.Idle,
     ),
     # committed and ending
-    ("sealed", {"bank": SEALED}, steps.Conclude),
-    ("sealed while failing", {"bank": SEALED, "memory": memory(outcome=FAILED)}, steps.Conclude),
-    ("sealed while canceled", {"bank": SEALED, **request(cancel=True)}, steps.Conclude),
+    ("sealed", {"bank": COMMITTED}, steps.Conclude),
+    ("sealed while failing", {"bank": COMMITTED, "state": state(outcome=FAILED)}, steps.Conclude),
+    ("sealed while canceled", {"bank": COMMITTED, **request(cancel=True)}, steps.Conclude),
     (
         "failed, somebody else's seal is left as it is",
-        {"bank": PLANTED_AND_SEALED, "memory": memory(seen("session"), outcome=FAILED)},
+        {"bank": PLANTED_AND_COMMITTED, "state": state(seen("session"), outcome=FAILED)},
         steps.Finish,
     ),
     (
         "failed, somebody else's manifest goes with our session",
         {
             "bank": BankFacts(True, True, not_ours=PLANTED),
-            "memory": memory(seen("session"), outcome=FAILED),
+            "state": state(seen("session"), outcome=FAILED),
         },
         b.DiscardSession,
     ),
-    ("committed, transfer known", {"memory": memory(outcome=COMPLETED), "transfer": SUCCEEDED}, steps.CancelTransfer),
-    ("committed, image left", {"memory": memory(outcome=COMPLETED), "images": [image()], "volumes": [temporary_volume()]}, steps.DeleteImage),
-    ("committed, volume left", {"memory": memory(outcome=COMPLETED), "volumes": [temporary_volume()], "snapshots": [snapshot()]}, steps.DeleteVolume),
-    ("committed, volume goes", {"memory": memory(outcome=COMPLETED), "volumes": [temporary_volume("deleting")], "snapshots": [snapshot()]}, steps.Wait),
-    ("committed, snapshot left", {"memory": memory(outcome=COMPLETED), "snapshots": [snapshot()]}, steps.DeleteSnapshot),
+    ("committed, transfer known", {"state": state(outcome=COMPLETED), "transfer": SUCCEEDED}, steps.CancelTransfer),
+    ("committed, image left", {"state": state(outcome=COMPLETED), "images": [image()], "volumes": [temporary_volume()]}, steps.DeleteImage),
+    ("committed, volume left", {"state": state(outcome=COMPLETED), "volumes": [temporary_volume()], "snapshots": [snapshot()]}, steps.DeleteVolume),
+    ("committed, volume goes", {"state": state(outcome=COMPLETED), "volumes": [temporary_volume("deleting")], "snapshots": [snapshot()]}, steps.Wait),
+    ("committed, snapshot left", {"state": state(outcome=COMPLETED), "snapshots": [snapshot()]}, steps.DeleteSnapshot),
     (
         "committed, snapshot deleted a moment ago",
         {
-            "memory": memory(intent("delete-snapshot", at=JUST_NOW, resource_id="snap"), outcome=COMPLETED),
+            "state": state(intent("delete-snapshot", at=JUST_NOW, resource_id="snap"), outcome=COMPLETED),
             "snapshots": [snapshot()],
         },
         steps.Wait,
@@ -166,119 +166,119 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     (
         "committed, snapshot came back",
         {
-            "memory": memory(intent("delete-snapshot", resource_id="snap"), outcome=COMPLETED),
+            "state": state(intent("delete-snapshot", resource_id="snap"), outcome=COMPLETED),
             "snapshots": [snapshot()],
         },
         steps.DeleteSnapshot,
     ),
-    ("committed, image is pending_delete", {"memory": memory(outcome=COMPLETED), "images": [image("pending_delete")]}, steps.Finish),
-    ("committed, nothing left", {"memory": memory(outcome=COMPLETED)}, steps.Finish),
-    ("committed, an image may turn up", {"memory": memory(intent("image", at=JUST_NOW), outcome=COMPLETED)}, steps.Wait),
-    ("committed, bank away", {"memory": memory(outcome=COMPLETED), "bank": None}, steps.Finish),
-    ("failing, transfer runs", {"memory": memory(outcome=FAILED), "transfer": RUNNING}, steps.CancelTransfer),
-    ("failing, cloud clean", {"memory": memory(outcome=FAILED)}, b.DiscardSession),
-    ("failing, a seal may go through", {"memory": memory(intent("seal", at=JUST_NOW), outcome=FAILED)}, steps.Wait),
-    ("failing, bank away", {"memory": memory(outcome=FAILED), "bank": None}, steps.BackOff),
-    ("failing, all clean", {"memory": memory(seen("discard"), outcome=FAILED), "bank": BankFacts()}, steps.Finish),
-    ("failing, nothing ever", {"memory": replace(NEW, outcome=FAILED)}, steps.Finish),
+    ("committed, image is pending_delete", {"state": state(outcome=COMPLETED), "images": [image("pending_delete")]}, steps.Finish),
+    ("committed, nothing left", {"state": state(outcome=COMPLETED)}, steps.Finish),
+    ("committed, an image may turn up", {"state": state(intent("image", at=JUST_NOW), outcome=COMPLETED)}, steps.Wait),
+    ("committed, bank away", {"state": state(outcome=COMPLETED), "bank": None}, steps.Finish),
+    ("failing, transfer runs", {"state": state(outcome=FAILED), "transfer": RUNNING}, steps.CancelTransfer),
+    ("failing, cloud clean", {"state": state(outcome=FAILED)}, b.DiscardSession),
+    ("failing, a seal may go through", {"state": state(intent("seal", at=JUST_NOW), outcome=FAILED)}, steps.Wait),
+    ("failing, bank away", {"state": state(outcome=FAILED), "bank": None}, steps.BackOff),
+    ("failing, all clean", {"state": state(seen("discard"), outcome=FAILED), "bank": BankFacts()}, steps.Finish),
+    ("failing, nothing ever", {"state": replace(NEW, outcome=FAILED)}, steps.Finish),
     # canceled
     ("canceled", request(cancel=True), steps.Conclude),
     ("deleted under way", {"identity": identity(deleting=True)}, steps.Conclude),
-    ("canceled, sealed or not unknown", {"bank": None, "memory": memory(intent("seal")), **request(cancel=True)}, steps.BackOff),
+    ("canceled, sealed or not unknown", {"bank": None, "state": state(intent("seal")), **request(cancel=True)}, steps.BackOff),
     # source
-    ("new", {"memory": NEW, "identity": identity(has_finalizer=False)}, steps.AddFinalizer),
-    ("new, guarded", {"memory": NEW}, b.PinSource),
-    ("no volume", {"memory": NEW, "source": None}, steps.Conclude),
-    ("two volumes", {"memory": NEW, "source": None, "source_ids": (VolumeId("1"), VolumeId("2"))}, steps.Conclude),
-    ("encrypted", {"memory": NEW, "source": volume(encrypted=True)}, steps.Conclude),
+    ("new", {"state": NEW, "identity": identity(has_finalizer=False)}, steps.AddFinalizer),
+    ("new, guarded", {"state": NEW}, b.PinSource),
+    ("no volume", {"state": NEW, "source": None}, steps.Conclude),
+    ("two volumes", {"state": NEW, "source": None, "source_ids": (VolumeId("1"), VolumeId("2"))}, steps.Conclude),
+    ("encrypted", {"state": NEW, "source": volume(encrypted=True)}, steps.Conclude),
     ("finalizer taken off", {"identity": identity(has_finalizer=False)}, steps.AddFinalizer),
     # session
-    ("no session", {"memory": replace(memory(), intents=()), "bank": BankFacts()}, b.OpenSession),
+    ("no session", {"state": replace(state(), intents=()), "bank": BankFacts()}, b.OpenSession),
     ("session swept", {"bank": BankFacts()}, steps.Conclude),
     # transport
-    ("not chosen", {"memory": memory(transport=None)}, ChooseTransport),
-    ("not chosen, no session", {"memory": replace(memory(transport=None), intents=()), "bank": BankFacts()}, b.OpenSession),
+    ("not chosen", {"state": state(transport=None)}, ChooseTransport),
+    ("not chosen, no session", {"state": replace(state(transport=None), intents=()), "bank": BankFacts()}, b.OpenSession),
     # snapshot
     ("nothing yet", {}, b.CreateSnapshot),
     ("source available", {"source": volume(status="available")}, b.CreateSnapshot),
     ("source busy", {"source": volume(status="extending")}, steps.Wait),
-    ("source busy for long", {"source": volume(status="extending"), "memory": memory(intent("busy", at=START - timedelta(hours=1)))}, steps.Conclude),
+    ("source busy for long", {"source": volume(status="extending"), "state": state(intent("busy", at=START - timedelta(hours=1)))}, steps.Conclude),
     ("source in error", {"source": volume(status="error_restoring")}, steps.Conclude),
     ("source gone", {"source": None}, steps.Conclude),
-    ("snapshot asked for", {"memory": memory(intent("snapshot", at=JUST_NOW))}, steps.Wait),
-    ("snapshot never came", {"memory": memory(intent("snapshot"))}, b.CreateSnapshot),
-    ("snapshot creating", {"memory": memory(seen("snapshot")), "snapshots": [snapshot("creating")]}, steps.Wait),
-    ("snapshot creating for long", {"memory": memory(seen("snapshot", at=START - timedelta(hours=1))), "snapshots": [snapshot("creating")]}, steps.Conclude),
-    ("snapshot failed", {"memory": memory(seen("snapshot")), "snapshots": [snapshot("error")]}, steps.DeleteSnapshot),
-    ("snapshot failed too often", {"memory": memory(seen("snapshot", tries=4)), "snapshots": [snapshot("error")]}, steps.Conclude),
-    ("snapshot lost", {"memory": snapshotted()}, steps.Conclude),
+    ("snapshot asked for", {"state": state(intent("snapshot", at=JUST_NOW))}, steps.Wait),
+    ("snapshot never came", {"state": state(intent("snapshot"))}, b.CreateSnapshot),
+    ("snapshot creating", {"state": state(seen("snapshot")), "snapshots": [snapshot("creating")]}, steps.Wait),
+    ("snapshot creating for long", {"state": state(seen("snapshot", at=START - timedelta(hours=1))), "snapshots": [snapshot("creating")]}, steps.Conclude),
+    ("snapshot failed", {"state": state(seen("snapshot")), "snapshots": [snapshot("error")]}, steps.DeleteSnapshot),
+    ("snapshot failed too often", {"state": state(seen("snapshot", tries=4)), "snapshots": [snapshot("error")]}, steps.Conclude),
+    ("snapshot lost", {"state": snapshotted()}, steps.Conclude),
     # volume
-    ("snapshot available", {"memory": snapshotted(), "snapshots": [snapshot()]}, b.CreateVolume),
-    ("volume asked for", {"memory": snapshotted(intent("volume", at=JUST_NOW)), "snapshots": [snapshot()]}, steps.Wait),
-    ("volume never came", {"memory": snapshotted(intent("volume")), "snapshots": [snapshot()]}, b.CreateVolume),
-    ("volume creating", {"memory": snapshotted(seen("volume")), "snapshots": [snapshot()], "volumes": [temporary_volume("creating")]}, steps.Wait),
-    ("volume creating for long", {"memory": snapshotted(seen("volume", at=START - timedelta(hours=2))), "volumes": [temporary_volume("creating")]}, steps.Conclude),
-    ("volume failed", {"memory": snapshotted(seen("volume")), "snapshots": [snapshot()], "volumes": [temporary_volume("error")]}, steps.DeleteVolume),
-    ("volume failed too often", {"memory": snapshotted(seen("volume", tries=4)), "snapshots": [snapshot()], "volumes": [temporary_volume("error")]}, steps.Conclude),
-    ("volume vanished", {"memory": snapshotted(seen("volume")), "snapshots": [snapshot()]}, b.CreateVolume),
-    ("volume vanished, snapshot too", {"memory": snapshotted(seen("volume"))}, steps.Conclude),
+    ("snapshot available", {"state": snapshotted(), "snapshots": [snapshot()]}, b.CreateVolume),
+    ("volume asked for", {"state": snapshotted(intent("volume", at=JUST_NOW)), "snapshots": [snapshot()]}, steps.Wait),
+    ("volume never came", {"state": snapshotted(intent("volume")), "snapshots": [snapshot()]}, b.CreateVolume),
+    ("volume creating", {"state": snapshotted(seen("volume")), "snapshots": [snapshot()], "volumes": [temporary_volume("creating")]}, steps.Wait),
+    ("volume creating for long", {"state": snapshotted(seen("volume", at=START - timedelta(hours=2))), "volumes": [temporary_volume("creating")]}, steps.Conclude),
+    ("volume failed", {"state": snapshotted(seen("volume")), "snapshots": [snapshot()], "volumes": [temporary_volume("error")]}, steps.DeleteVolume),
+    ("volume failed too often", {"state": snapshotted(seen("volume", tries=4)), "snapshots": [snapshot()], "volumes": [temporary_volume("error")]}, steps.Conclude),
+    ("volume vanished", {"state": snapshotted(seen("volume")), "snapshots": [snapshot()]}, b.CreateVolume),
+    ("volume vanished, snapshot too", {"state": snapshotted(seen("volume"))}, steps.Conclude),
     # image
-    ("volume available", {"memory": snapshotted(seen("volume")), "volumes": [temporary_volume()]}, UploadToImage),
-    ("volume available, snapshot gone", {"memory": snapshotted(seen("volume")), "volumes": [temporary_volume()], "snapshots": []}, UploadToImage),
-    ("upload asked for", {"memory": snapshotted(seen("volume"), intent("image", at=JUST_NOW)), "volumes": [temporary_volume()]}, steps.Wait),
-    ("upload under way, no image seen", {"memory": snapshotted(seen("volume"), intent("image")), "volumes": [temporary_volume("uploading")]}, steps.Wait),
-    ("image saving", {"memory": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume("uploading")], "images": [image("saving")]}, steps.Wait),
-    ("image queued for ever", {"memory": snapshotted(seen("volume"), seen("image", at=START - timedelta(hours=7))), "volumes": [temporary_volume("uploading")], "images": [image("queued")]}, steps.Conclude),
-    ("image abandoned", {"memory": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("queued")]}, steps.DeleteImage),
-    ("image killed", {"memory": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("killed")]}, steps.DeleteImage),
-    ("image deactivated", {"memory": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("deactivated")]}, steps.Conclude),
-    ("upload failed", {"memory": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()]}, UploadToImage),
-    ("upload failed a moment ago", {"memory": snapshotted(seen("volume"), seen("image", at=JUST_NOW)), "volumes": [temporary_volume()]}, steps.Wait),
-    ("upload failed too often", {"memory": snapshotted(seen("volume"), seen("image", tries=4)), "volumes": [temporary_volume()]}, steps.Conclude),
-    ("image of another size", {"memory": snapshotted(seen("image")), "images": [image(size_bytes=GIB - 1)]}, steps.Conclude),
-    ("image active, unknown of a snapshot", {"memory": memory(seen("image")), "images": [image()]}, steps.Conclude),
+    ("volume available", {"state": snapshotted(seen("volume")), "volumes": [temporary_volume()]}, UploadToImage),
+    ("volume available, snapshot gone", {"state": snapshotted(seen("volume")), "volumes": [temporary_volume()], "snapshots": []}, UploadToImage),
+    ("upload asked for", {"state": snapshotted(seen("volume"), intent("image", at=JUST_NOW)), "volumes": [temporary_volume()]}, steps.Wait),
+    ("upload under way, no image seen", {"state": snapshotted(seen("volume"), intent("image")), "volumes": [temporary_volume("uploading")]}, steps.Wait),
+    ("image saving", {"state": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume("uploading")], "images": [image("saving")]}, steps.Wait),
+    ("image queued for ever", {"state": snapshotted(seen("volume"), seen("image", at=START - timedelta(hours=7))), "volumes": [temporary_volume("uploading")], "images": [image("queued")]}, steps.Conclude),
+    ("image abandoned", {"state": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("queued")]}, steps.DeleteImage),
+    ("image killed", {"state": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("killed")]}, steps.DeleteImage),
+    ("image deactivated", {"state": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()], "images": [image("deactivated")]}, steps.Conclude),
+    ("upload failed", {"state": snapshotted(seen("volume"), seen("image")), "volumes": [temporary_volume()]}, UploadToImage),
+    ("upload failed a moment ago", {"state": snapshotted(seen("volume"), seen("image", at=JUST_NOW)), "volumes": [temporary_volume()]}, steps.Wait),
+    ("upload failed too often", {"state": snapshotted(seen("volume"), seen("image", tries=4)), "volumes": [temporary_volume()]}, steps.Conclude),
+    ("image of another size", {"state": snapshotted(seen("image")), "images": [image(size_bytes=GIB - 1)]}, steps.Conclude),
+    ("image active, unknown of a snapshot", {"state": state(seen("image")), "images": [image()]}, steps.Conclude),
     # a VDI image that Auto has chosen
-    ("vdi upload failed", {"memory": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()]}, steps.FallBack),
-    ("vdi upload asked for", {"memory": snapshotted(seen("volume"), intent("image", at=JUST_NOW), **VDI), "volumes": [temporary_volume()]}, steps.Wait),
-    ("vdi upload never came", {"memory": snapshotted(seen("volume"), intent("image"), **VDI), "volumes": [temporary_volume()]}, UploadToImage),
-    ("vdi upload failed, asked for", {"memory": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], **ASKED}, UploadToImage),
-    ("vdi upload failed too often, asked for", {"memory": snapshotted(seen("volume"), seen("image", tries=4), **VDI), "volumes": [temporary_volume()], **ASKED}, steps.Conclude),
-    ("vdi image vanished, was good before", {"memory": snapshotted(seen("volume"), seen("image"), intent("transfer"), **VDI), "volumes": [temporary_volume()]}, UploadToImage),
-    ("vdi image killed", {"memory": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], "images": [vdi("killed")]}, steps.FallBack),
-    ("vdi image abandoned", {"memory": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], "images": [vdi("queued")]}, steps.FallBack),
-    ("vdi image grew with the volume", {"memory": snapshotted(seen("measured"), seen("extension"), seen("image"), **VDI), "images": [vdi(virtual_size_bytes=2 * GIB)]}, b.StartTransfer),
-    ("vdi image did not grow", {"memory": snapshotted(seen("measured"), seen("extension"), seen("image"), **VDI), "images": [vdi()]}, steps.FallBack),
-    ("vdi image active, asked for", {"memory": snapshotted(seen("image"), **VDI), "images": [vdi()], **ASKED}, b.StartTransfer),
-    ("vdi image active, not looked into", {"memory": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=None)]}, steps.FallBack),
-    ("vdi image of another disk", {"memory": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=GIB // 2)]}, steps.FallBack),
-    ("vdi image of another disk, asked for", {"memory": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=GIB // 2)], **ASKED}, steps.Conclude),
-    ("vdi asked for, raw made", {"memory": snapshotted(seen("image"), **VDI), "images": [image()]}, b.StartTransfer),
-    ("vdi left from before", {"memory": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()], "images": [vdi()]}, steps.DeleteImage),
-    ("vdi left from before, at the last try", {"memory": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()], "images": [vdi()], **request(retry_limit=0)}, steps.DeleteImage),
-    ("vdi is all that this cloud makes", {"memory": snapshotted(seen("volume"), seen("image", tries=4)), "volumes": [temporary_volume()], "images": [vdi()]}, steps.Conclude),
-    ("vdi left from before is gone", {"memory": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()]}, UploadToImage),
-    ("transfer found another disk", {"memory": snapshotted(**VDI), "transfer": JobFailed("ImageSizeMismatch", "x", False)}, steps.FallBack),
-    ("transfer cannot read it", {"memory": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False)}, steps.FallBack),
-    ("transfer cannot read it, asked for", {"memory": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False), **ASKED}, steps.Conclude),
-    ("transfer found another disk in a raw image", {"memory": snapshotted(), "transfer": JobFailed("ImageSizeMismatch", "x", False)}, steps.Conclude),
+    ("vdi upload failed", {"state": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()]}, steps.FallBack),
+    ("vdi upload asked for", {"state": snapshotted(seen("volume"), intent("image", at=JUST_NOW), **VDI), "volumes": [temporary_volume()]}, steps.Wait),
+    ("vdi upload never came", {"state": snapshotted(seen("volume"), intent("image"), **VDI), "volumes": [temporary_volume()]}, UploadToImage),
+    ("vdi upload failed, asked for", {"state": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], **ASKED}, UploadToImage),
+    ("vdi upload failed too often, asked for", {"state": snapshotted(seen("volume"), seen("image", tries=4), **VDI), "volumes": [temporary_volume()], **ASKED}, steps.Conclude),
+    ("vdi image vanished, was good before", {"state": snapshotted(seen("volume"), seen("image"), intent("transfer"), **VDI), "volumes": [temporary_volume()]}, UploadToImage),
+    ("vdi image killed", {"state": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], "images": [vdi("killed")]}, steps.FallBack),
+    ("vdi image abandoned", {"state": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()], "images": [vdi("queued")]}, steps.FallBack),
+    ("vdi image grew with the volume", {"state": snapshotted(seen("measured"), seen("extension"), seen("image"), **VDI), "images": [vdi(virtual_size_bytes=2 * GIB)]}, b.StartTransfer),
+    ("vdi image did not grow", {"state": snapshotted(seen("measured"), seen("extension"), seen("image"), **VDI), "images": [vdi()]}, steps.FallBack),
+    ("vdi image active, asked for", {"state": snapshotted(seen("image"), **VDI), "images": [vdi()], **ASKED}, b.StartTransfer),
+    ("vdi image active, not looked into", {"state": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=None)]}, steps.FallBack),
+    ("vdi image of another disk", {"state": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=GIB // 2)]}, steps.FallBack),
+    ("vdi image of another disk, asked for", {"state": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=GIB // 2)], **ASKED}, steps.Conclude),
+    ("vdi asked for, raw made", {"state": snapshotted(seen("image"), **VDI), "images": [image()]}, b.StartTransfer),
+    ("vdi left from before", {"state": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()], "images": [vdi()]}, steps.DeleteImage),
+    ("vdi left from before, at the last try", {"state": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()], "images": [vdi()], **request(retry_limit=0)}, steps.DeleteImage),
+    ("vdi is all that this cloud makes", {"state": snapshotted(seen("volume"), seen("image", tries=4)), "volumes": [temporary_volume()], "images": [vdi()]}, steps.Conclude),
+    ("vdi left from before is gone", {"state": snapshotted(seen("volume"), seen("image", tries=0)), "volumes": [temporary_volume()]}, UploadToImage),
+    ("transfer found another disk", {"state": snapshotted(**VDI), "transfer": JobFailed("ImageSizeMismatch", "x", False)}, steps.FallBack),
+    ("transfer cannot read it", {"state": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False)}, steps.FallBack),
+    ("transfer cannot read it, asked for", {"state": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False), **ASKED}, steps.Conclude),
+    ("transfer found another disk in a raw image", {"state": snapshotted(), "transfer": JobFailed("ImageSizeMismatch", "x", False)}, steps.Conclude),
     # transfer
-    ("image active", {"memory": snapshotted(seen("image")), "images": [image()]}, b.StartTransfer),
-    ("transfer runs", {"memory": snapshotted(seen("image")), "images": [image()], "transfer": RUNNING}, steps.Wait),
-    ("transfer stands still", {"memory": snapshotted(), "transfer": JobRunning(None, START - timedelta(hours=1))}, steps.ForgetTransfer),
-    ("transfer failed", {"memory": snapshotted(), "transfer": JobFailed("X", "x", True)}, steps.ForgetTransfer),
-    ("transfer failed too often", {"memory": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("X", "x", True)}, steps.Conclude),
-    ("bank away for the 99th time", {"memory": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("BankUnavailable", "x", True)}, steps.ForgetTransfer),
-    ("Pod evicted for the 99th time", {"memory": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("PodLost", "x", True)}, steps.ForgetTransfer),
-    ("transfer failed for good", {"memory": snapshotted(), "transfer": JobFailed("X", "x", False)}, steps.Conclude),
-    ("transfer succeeded, no manifest", {"memory": snapshotted(seen("image")), "images": [image()], "transfer": SUCCEEDED}, steps.ForgetTransfer),
+    ("image active", {"state": snapshotted(seen("image")), "images": [image()]}, b.StartTransfer),
+    ("transfer runs", {"state": snapshotted(seen("image")), "images": [image()], "transfer": RUNNING}, steps.Wait),
+    ("transfer stands still", {"state": snapshotted(), "transfer": JobRunning(None, START - timedelta(hours=1))}, steps.ForgetTransfer),
+    ("transfer failed", {"state": snapshotted(), "transfer": JobFailed("X", "x", True)}, steps.ForgetTransfer),
+    ("transfer failed too often", {"state": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("X", "x", True)}, steps.Conclude),
+    ("bank away for the 99th time", {"state": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("BankUnavailable", "x", True)}, steps.ForgetTransfer),
+    ("Pod evicted for the 99th time", {"state": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("PodLost", "x", True)}, steps.ForgetTransfer),
+    ("transfer failed for good", {"state": snapshotted(), "transfer": JobFailed("X", "x", False)}, steps.Conclude),
+    ("transfer succeeded, no manifest", {"state": snapshotted(seen("image")), "images": [image()], "transfer": SUCCEEDED}, steps.ForgetTransfer),
     # sealing
-    ("manifest", {"memory": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=GIB), "transfer": SUCCEEDED}, b.Seal),
-    ("manifest, operator restarted", {"memory": snapshotted(), "bank": BankFacts(intent=True, manifest=True)}, b.Seal),
-    ("manifest of another size", {"memory": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=1)}, steps.Conclude),
+    ("manifest", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=GIB), "transfer": SUCCEEDED}, b.Commit),
+    ("manifest, operator restarted", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True)}, b.Commit),
+    ("manifest of another size", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=1)}, steps.Conclude),
     # back-off
-    ("backing off", {"memory": memory(next_try_at=START + timedelta(seconds=9), last_error=RecordedError("Unavailable", "", START, True))}, steps.Wait),
-    ("backed off", {"memory": memory(next_try_at=START)}, b.CreateSnapshot),
-    ("canceled while backing off", {"memory": memory(next_try_at=START + timedelta(seconds=9)), **request(cancel=True)}, steps.Conclude),
+    ("backing off", {"state": state(next_try_at=START + timedelta(seconds=9), last_error=RecordedError("Unavailable", "", START, True))}, steps.Wait),
+    ("backed off", {"state": state(next_try_at=START)}, b.CreateSnapshot),
+    ("canceled while backing off", {"state": state(next_try_at=START + timedelta(seconds=9)), **request(cancel=True)}, steps.Conclude),
 ]  # fmt: skip
 
 
@@ -290,39 +290,39 @@ def test_rule(observed: dict[str, Any], step: type[steps.Step]) -> None:
 @pytest.mark.parametrize("choice", Incremental)
 def test_a_full_backup_is_asked_for_when_the_session_is_opened(choice: Incremental) -> None:
     observed = backup_observed(
-        request=backup_request(incremental=choice), memory=replace(memory(), intents=()), bank=BankFacts()
+        request=backup_request(incremental=choice), state=replace(state(), intents=()), bank=BankFacts()
     )
     step = next_step(observed)
     assert isinstance(step, b.OpenSession)
     assert step.incremental is (choice is Incremental.AUTO)
 
 
-def test_the_base_is_remembered_from_manifest_or_seal() -> None:
-    seen_once = with_updated_memory(backup_observed(bank=BankFacts(intent=True, base_id=BACKUP_ID)))
-    assert seen_once.memory.base_id == BACKUP_ID
-    assert with_updated_memory(replace(seen_once, bank=BankFacts(intent=True))).memory.base_id == BACKUP_ID
+def test_the_base_is_remembered_from_manifest_or_commit_record() -> None:
+    seen_once = with_updated_state(backup_observed(bank=BankFacts(intent=True, base_id=BACKUP_ID)))
+    assert seen_once.state.base_id == BACKUP_ID
+    assert with_updated_state(replace(seen_once, bank=BankFacts(intent=True))).state.base_id == BACKUP_ID
 
 
 def test_what_is_known_of_the_content_is_remembered() -> None:
     bank = BankFacts(intent=True, manifest=True, content_format="luks")
-    look = with_updated_memory(backup_observed(bank=bank))
-    assert look.memory.content_format == "luks"
-    assert with_updated_memory(replace(look, bank=SEALED)).memory.content_format == "luks"
+    look = with_updated_state(backup_observed(bank=bank))
+    assert look.state.content_format == "luks"
+    assert with_updated_state(replace(look, bank=COMMITTED)).state.content_format == "luks"
 
 
 @pytest.mark.parametrize(("transport", "disk_format"), [(Transport.RAW, "raw"), (Transport.VDI, "vdi")])
 def test_the_upload_asks_for_what_was_chosen(transport: Transport, disk_format: str) -> None:
     known = snapshotted(seen("volume"), transport=transport)
-    step = next_step(backup_observed(memory=known, volumes=[temporary_volume()]))
+    step = next_step(backup_observed(state=known, volumes=[temporary_volume()]))
     assert isinstance(step, UploadToImage)
     assert step.upload.transport.disk_format == disk_format
 
 
 FALLBACKS: list[tuple[str, dict[str, Any]]] = [
-    ("ConversionFailed", {"memory": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()]}),
-    ("ContentIsImage", {"memory": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=1)]}),
-    ("ContentIsImage", {"memory": snapshotted(**VDI), "transfer": JobFailed("ImageSizeMismatch", "x", False)}),
-    ("ConversionFailed", {"memory": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False)}),
+    ("ConversionFailed", {"state": snapshotted(seen("volume"), seen("image"), **VDI), "volumes": [temporary_volume()]}),
+    ("ContentIsImage", {"state": snapshotted(seen("image"), **VDI), "images": [vdi(virtual_size_bytes=1)]}),
+    ("ContentIsImage", {"state": snapshotted(**VDI), "transfer": JobFailed("ImageSizeMismatch", "x", False)}),
+    ("ConversionFailed", {"state": snapshotted(**VDI), "transfer": JobFailed("ImageUnsupported", "x", False)}),
 ]  # fmt: skip
 
 
@@ -339,14 +339,14 @@ def test_a_fallback_is_told_and_the_users_choice_is_never_changed(reason: str, o
 
 
 REASONS: list[tuple[str, dict[str, Any]]] = [
-    ("SnapshotLost", {"memory": snapshotted()}),
+    ("SnapshotLost", {"state": snapshotted()}),
     ("SessionBroken", {"bank": BankFacts()}),
-    ("EncryptedVolume", {"memory": NEW, "source": volume(encrypted=True)}),
-    ("VolumeNotFound", {"memory": NEW, "source": None}),
-    ("ManifestSizeMismatch", {"memory": snapshotted(), "bank": BankFacts(True, True, size_bytes=1)}),
-    ("ManifestNotEncrypted", {"memory": snapshotted(), "bank": BankFacts(True, True, not_ours=PLANTED)}),
-    ("ManifestNotEncrypted", {"memory": snapshotted(), "bank": PLANTED_AND_SEALED}),
-    ("ImageSizeMismatch", {"memory": snapshotted(), "images": [image(size_bytes=1)]}),
+    ("EncryptedVolume", {"state": NEW, "source": volume(encrypted=True)}),
+    ("VolumeNotFound", {"state": NEW, "source": None}),
+    ("ManifestSizeMismatch", {"state": snapshotted(), "bank": BankFacts(True, True, size_bytes=1)}),
+    ("ManifestNotEncrypted", {"state": snapshotted(), "bank": BankFacts(True, True, not_ours=PLANTED)}),
+    ("ManifestNotEncrypted", {"state": snapshotted(), "bank": PLANTED_AND_COMMITTED}),
+    ("ImageSizeMismatch", {"state": snapshotted(), "images": [image(size_bytes=1)]}),
     ("Canceled", request(cancel=True)),
 ]
 
@@ -365,7 +365,7 @@ def test_cinders_own_words_are_told() -> None:
     noise = UserMessage("VOLUME_VOLUME_001_003", "something else", "temp", START)
     step = next_step(
         backup_observed(
-            memory=snapshotted(seen("volume"), seen("image", tries=4)),
+            state=snapshotted(seen("volume"), seen("image", tries=4)),
             volumes=[temporary_volume()],
             messages=[noise, said],
         )
@@ -377,12 +377,12 @@ def test_cinders_own_words_are_told() -> None:
 
 def test_the_snapshot_says_when_and_how_large() -> None:
     taken = snapshot(size_gib=2)
-    look = with_updated_memory(backup_observed(memory=memory(intent("snapshot")), snapshots=[taken]))
-    assert look.memory.snapshot_taken_at == taken.created_at
-    assert look.memory.size_bytes == 2 * GIB
-    assert look.memory.source is not None and look.memory.source.size_gib == 2
+    look = with_updated_state(backup_observed(state=state(intent("snapshot")), snapshots=[taken]))
+    assert look.state.snapshot_taken_at == taken.created_at
+    assert look.state.size_bytes == 2 * GIB
+    assert look.state.source is not None and look.state.source.size_gib == 2
     again = replace(look, snapshots=[snapshot(size_gib=5, created_at=START)])
-    assert with_updated_memory(again).memory.size_bytes == 2 * GIB, "said once"
+    assert with_updated_state(again).state.size_bytes == 2 * GIB, "said once"
 
 
 VOLUMES = ("creating", "available", "uploading", "in-use", "error", "error_deleting", "deleting", "maintenance")
@@ -392,14 +392,14 @@ BANKS = (
     BankFacts(),
     BankFacts(intent=True),
     BankFacts(intent=True, manifest=True, size_bytes=GIB),
-    BankFacts(manifest=True, sealed=True),
+    BankFacts(manifest=True, committed=True),
     None,
 )
 TRANSFERS = (JobAbsent(), RUNNING, SUCCEEDED, JobFailed("X", "x", True), JobFailed("ImageSizeMismatch", "x", False))
-MEMORIES = (
+STATES = (
     NEW,
-    memory(),
-    memory(seen("snapshot")),
+    state(),
+    state(seen("snapshot")),
     snapshotted(seen("volume")),
     snapshotted(seen("volume"), intent("image", at=JUST_NOW)),
     snapshotted(seen("volume"), seen("image")),
@@ -411,16 +411,16 @@ MEMORIES = (
 )  # fmt: skip
 
 
-@pytest.mark.parametrize("mem", MEMORIES, ids=range(len(MEMORIES)))
+@pytest.mark.parametrize("mem", STATES, ids=range(len(STATES)))
 @pytest.mark.parametrize("stride", sample_and_all(23, 1))
-def test_every_combination_has_a_safe_step(mem: Memory, stride: int) -> None:
+def test_every_combination_has_a_safe_step(mem: RunState, stride: int) -> None:
     """Total; creates only what is not there; before the outcome is known it deletes only what failed."""
     count = 0
     combinations = itertools.product((None, *VOLUMES), (None, *SNAPSHOTS), IMAGE_LISTS, BANKS, TRANSFERS)
     for volume_status, snapshot_status, image_status, bank, transfer in itertools.islice(combinations, 0, None, stride):
         for cancel, deleting in ((False, False), (True, True)):
             look = backup_observed(
-                memory=mem,
+                state=mem,
                 identity=FLAGS[deleting],
                 request=REQUESTS[cancel],
                 volumes=VOLUME_LISTS[volume_status],
@@ -448,15 +448,15 @@ CREATES = (b.OpenSession, b.CreateSnapshot, b.CreateVolume, UploadToImage, b.Sta
 
 
 def assert_safe(o: b.BackupObserved, step: steps.Step) -> None:  # noqa: C901  one arm per step
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     if outcome is not None and outcome.final:
         assert isinstance(step, (steps.Idle, steps.RemoveFinalizer))
     leaving = o.request.cancel or o.identity.deleting
     if outcome is not None or leaving:
-        assert not isinstance(step, (*CREATES, b.Seal))
+        assert not isinstance(step, (*CREATES, b.Commit))
     match step:
         case b.CreateSnapshot():
-            assert not o.snapshots and o.memory.snapshot_taken_at is None
+            assert not o.snapshots and o.state.snapshot_taken_at is None
         case b.CreateVolume():
             assert not any(v.status == "available" for v in o.volumes)
         case UploadToImage():
@@ -465,13 +465,13 @@ def assert_safe(o: b.BackupObserved, step: steps.Step) -> None:  # noqa: C901  o
             assert isinstance(o.transfer, JobAbsent)
             assert GIB in (step.image.size_bytes, step.image.virtual_size_bytes)
         case steps.FallBack():
-            assert o.memory.transport is Transport.VDI and outcome is None and not leaving
+            assert o.state.transport is Transport.VDI and outcome is None and not leaving
         case b.OpenSession():
-            assert o.bank is not None and not o.bank.intent and not o.bank.sealed
-        case b.Seal():
-            assert o.bank is not None and o.bank.manifest and not o.bank.sealed
+            assert o.bank is not None and not o.bank.intent and not o.bank.committed
+        case b.Commit():
+            assert o.bank is not None and o.bank.manifest and not o.bank.committed
         case b.DiscardSession():
-            assert o.bank is not None and not o.bank.sealed
+            assert o.bank is not None and not o.bank.committed
             assert outcome is not None and outcome.phase is not Phase.COMPLETED
             assert not (existing_images(o.images) or o.volumes or o.snapshots)
         case b.DeleteFromBank():
@@ -483,7 +483,7 @@ def assert_safe(o: b.BackupObserved, step: steps.Step) -> None:  # noqa: C901  o
             assert outcome is not None or o.volumes[0].status.startswith("error")
             assert outcome is None or not existing_images(o.images)
         case steps.DeleteImage():
-            unwanted = o.memory.transport is Transport.RAW and o.images[0].disk_format == "vdi"
+            unwanted = o.state.transport is Transport.RAW and o.images[0].disk_format == "vdi"
             assert outcome is not None or unwanted or o.images[0].status != "active"
         case steps.Finish():
             assert outcome is not None and not outcome.final

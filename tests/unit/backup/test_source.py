@@ -20,7 +20,7 @@ ANNOTATIONS = {"meta.helm.sh/release-name": "db", "helm.sh/resource-policy": "ke
 OF_THE_CLUSTER = {"pv.kubernetes.io/bind-completed": "yes", "volume.kubernetes.io/selected-node": "old"}
 
 
-def add_claim(kube, name="data", volume=VOLUME, *, namespace="team", mode="Filesystem", fs="xfs", pv=None):
+def add_pvc(kube, name="data", volume=VOLUME, *, namespace="team", mode="Filesystem", fs="xfs", pv=None):
     who, bound = {"namespace": namespace, "name": name, "uid": f"uid-{name}"}, {"status": {"phase": "Bound"}}
     both, pv = {"volumeMode": mode, "storageClassName": "fast", "accessModes": ["ReadWriteOncePod"]}, pv or f"pv-{name}"
     metadata = who | {"labels": LABELS, "annotations": ANNOTATIONS | OF_THE_CLUSTER}
@@ -78,10 +78,10 @@ class SiteWithPvcs(NamespaceWithBackup):
         self.kube.put(path, {"kind": VOLUME_RESTORE, "metadata": {"namespace": "team", "name": "back"}, "spec": spec})
         for _ in range(500):
             raw = self.kube.get(path)
-            if claim := self.kube.get(pvc_path("team", name)):
-                assert claim["metadata"]["labels"].pop(lineage.RESTORE_UID) == raw["metadata"]["uid"]
+            if pvc := self.kube.get(pvc_path("team", name)):
+                assert pvc["metadata"]["labels"].pop(lineage.RESTORE_UID) == raw["metadata"]["uid"]
                 warnings = {each["reason"]: each["message"] for each in raw["status"]["placement"]["warnings"]}
-                return claim, self.kube.get(persistent_volume_path(claim["spec"]["volumeName"])), warnings
+                return pvc, self.kube.get(persistent_volume_path(pvc["spec"]["volumeName"])), warnings
             self.clock.advance(runs.reconcile(key_of(raw), raw) or 0)
         raise AssertionError(raw["status"])
 
@@ -92,22 +92,22 @@ def site():
 
 
 @pytest.mark.parametrize(("mode", "fs"), [("Block", ""), ("Filesystem", "xfs")])
-def test_the_backup_of_a_policy_gives_its_claim_back(site, mode, fs):
+def test_the_backup_of_a_policy_gives_its_pvc_back(site, mode, fs):
     policy = policies.PolicyOperator(selector={"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}, trigger="now")
     site.cloud.add_volume(volume_id(1), status="in-use")
     for kube in (policy.kube, site.kube):
-        add_claim(kube, volume=volume_id(1), mode=mode, fs=fs)
+        add_pvc(kube, volume=volume_id(1), mode=mode, fs=fs)
     policy.settle()
     assert lineage.source_pvc(site.back_up(**policy.children()[0]["spec"]), {}) == ("team", "data")
-    claim, volume, warnings = site.restore()
-    spec = claim["spec"]
+    pvc, volume, warnings = site.restore()
+    spec = pvc["spec"]
     assert (spec["volumeMode"], spec["storageClassName"], spec["accessModes"]) == (mode, "fast", ["ReadWriteOncePod"])
     assert (volume["spec"]["csi"].get("fsType", ""), warnings) == (fs, {})
 
 
 @pytest.mark.parametrize("way", ["volumeID", "volumeName", "snapshotID", "persistentVolumeClaim"])
 def test_labels_and_the_users_annotations_come_back(site, way):
-    add_claim(site.kube)
+    add_pvc(site.kube)
     made = site.clients.cinder.create_snapshot(VOLUME, name="own", description="", metadata={})
     snapshot = site.cloud.snapshots[volume_id(9)] = site.cloud.snapshots.pop(made.id)
     snapshot.id = volume_id(9)
@@ -119,29 +119,29 @@ def test_labels_and_the_users_annotations_come_back(site, way):
 
 
 def test_a_copy_under_another_name_does_not_belong_to_the_owner_of_the_original(site):
-    add_claim(site.kube)
+    add_pvc(site.kube)
     site.back_up()
-    claim, _, warnings = site.restore("copy")
-    assert claim["metadata"]["labels"] == {"app": "db"}
-    assert claim["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
+    pvc, _, warnings = site.restore("copy")
+    assert pvc["metadata"]["labels"] == {"app": "db"}
+    assert pvc["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
     assert "meta.helm.sh/release-name" in warnings["ClaimLabelsNotRestored"]
 
 
 def test_an_annotation_that_is_too_large_is_named_by_backup_and_restore(site):
-    add_claim(site.kube)
+    add_pvc(site.kube)
     site.kube.objects[pvc_path("team", "data")]["metadata"]["annotations"] = {"huge": "x" * 200_000, "a": "é" * 3000}
     site.back_up()
     assert ("SourceNotDescribed", True) in site.context.said
-    claim, _, warnings = site.restore()
-    assert claim["metadata"]["annotations"] == {"a": "é" * 3000}
+    pvc, _, warnings = site.restore()
+    assert pvc["metadata"]["annotations"] == {"a": "é" * 3000}
     assert "(huge)" in warnings["ClaimLabelsNotRestored"]
 
 
 @pytest.mark.parametrize("is_static", [False, True])
-def test_a_backup_does_not_cost_a_request_for_each_claim(site, is_static):
-    add_claim(site.kube)
+def test_a_backup_does_not_cost_a_request_for_each_pvc(site, is_static):
+    add_pvc(site.kube)
     for number in range(30):
-        add_claim(site.kube, f"a-{number}", volume_id(number))
+        add_pvc(site.kube, f"a-{number}", volume_id(number))
     if is_static:
         site.back_up()
     else:
@@ -152,36 +152,36 @@ def test_a_backup_does_not_cost_a_request_for_each_claim(site, is_static):
 
 
 @pytest.mark.parametrize("error", [Unavailable("down"), SourceGone("the continue token has expired")])
-def test_an_outage_of_kubernetes_does_not_give_a_backup_without_its_claim(site, error):
-    add_claim(site.kube)
+def test_an_outage_of_kubernetes_does_not_give_a_backup_without_its_pvc(site, error):
+    add_pvc(site.kube)
     site.refusals = [error] * 3
     assert site.back_up()[PVC_TAG_PREFIX + "fs-type"] == "xfs"
 
 
 def test_without_the_right_to_persistent_volumes_the_restore_finds_the_file_system(site):
-    add_claim(site.kube)
+    add_pvc(site.kube)
     site.refusals = [Forbidden("no")]
     assert site.back_up() == {}, "nothing leads to the claim of a static volume"
     site.provisioned_for()
     site.refusals = [Forbidden("no")]
     site.back_up()
     assert ("SourceNotDescribed", True) in site.context.said
-    claim, volume, warnings = site.restore()
-    assert claim["metadata"]["labels"] == LABELS and volume["spec"]["csi"]["fsType"] == "ext4"
+    pvc, volume, warnings = site.restore()
+    assert pvc["metadata"]["labels"] == LABELS and volume["spec"]["csi"]["fsType"] == "ext4"
     assert "ClaimNotRecorded" not in warnings
 
 
-def test_a_retained_volume_does_not_pass_for_its_old_claim(site):
+def test_a_retained_volume_does_not_pass_for_its_old_pvc(site):
     site.provisioned_for()
     assert lineage.source_pvc(site.back_up(), site.volume.metadata) is None
-    add_claim(site.kube, volume=volume_id(2), pv="restored")
+    add_pvc(site.kube, volume=volume_id(2), pv="restored")
     assert lineage.source_pvc(site.back_up(), site.volume.metadata) is None
-    add_claim(site.kube, "archive")
+    add_pvc(site.kube, "archive")
     assert lineage.source_pvc(site.back_up(), site.volume.metadata) == ("team", "archive")
 
 
-def test_a_claim_that_only_names_the_persistent_volume_is_not_its_claim(site):
-    add_claim(site.kube)
+def test_a_pvc_that_only_names_the_persistent_volume_is_not_its_pvc(site):
+    add_pvc(site.kube)
     site.kube.objects[persistent_volume_path("pv-data")]["spec"]["claimRef"]["uid"] = "another"
     assert site.back_up() == {}
 
@@ -189,7 +189,7 @@ def test_a_claim_that_only_names_the_persistent_volume_is_not_its_claim(site):
 def test_of_another_namespace_no_label_is_recorded(site):
     site.provisioned_for("other")
     assert site.back_up() == {}, "it may be of another cluster"
-    add_claim(site.kube, namespace="other", mode="Block")
+    add_pvc(site.kube, namespace="other", mode="Block")
     tags = site.back_up()
     assert (lineage.source_pvc(tags, {}), tags[PVC_TAG_PREFIX + "volume-mode"]) == (("other", "data"), "Block")
     assert "helm" not in str([tags, site.kube.get(PATH)]).lower()
@@ -216,14 +216,14 @@ def test_an_attached_volume_knows_its_server_as_far_as_nova_answers(site):
     site.cloud.faults.fail_next("find_server", Unavailable("down"))
     assert site.back_up() == {lineage.SERVER_ID_TAG: "server-1"}
     assert ("SourceNotDescribed", True) in site.context.said
-    add_claim(site.kube)
+    add_pvc(site.kube)
     assert lineage.SERVER_ID_TAG not in site.back_up()
 
 
 @pytest.mark.parametrize(("namespace", "reasons"), [("team", []), ("other", ["ClaimLabelsNotRestored"])])
-def test_a_claim_without_labels_is_told_from_one_whose_labels_were_not_read(site, namespace, reasons):
+def test_a_pvc_without_labels_is_told_from_one_whose_labels_were_not_read(site, namespace, reasons):
     site.provisioned_for(namespace)
-    add_claim(site.kube, namespace=namespace)
+    add_pvc(site.kube, namespace=namespace)
     site.kube.objects[pvc_path(namespace, "data")]["metadata"] |= {"labels": {}, "annotations": OF_THE_CLUSTER}
     site.back_up()
     assert list(site.restore()[2]) == reasons

@@ -30,7 +30,7 @@ def server(request: pytest.FixtureRequest) -> Iterator[S3Server]:
         yield server
 
 
-def test_a_restore_needs_no_room(server: S3Server) -> None:
+def test_a_restore_needs_no_space(server: S3Server) -> None:
     bank = bank_on(server.client())
     before = set(server.store.objects)
     bank.pin(SITE, BACKUP, READER)
@@ -44,7 +44,7 @@ def test_a_restore_needs_no_room(server: S3Server) -> None:
         bank.pin(SITE, OTHER_BACKUP, READER)
 
 
-def test_a_backup_waits_for_room(server: S3Server) -> None:
+def test_a_backup_waits_for_space(server: S3Server) -> None:
     bank = bank_on(server.client())
     with pytest.raises(StoreFull) as caught:
         bank.open_session(SITE, OTHER_BACKUP, VOLUME)
@@ -58,13 +58,13 @@ def chunks_of(server: S3Server, backup_id: str) -> list[str]:
     return [key for key in server.store.objects if f"/chunks/{backup_id}/" in key]
 
 
-def test_a_deletion_makes_room(server: S3Server) -> None:
+def test_a_deletion_makes_space(server: S3Server) -> None:
     bank = bank_on(server.client())
     assert bank.delete(SITE, BACKUP)
     assert set(server.store.objects) == {*redundancy.both_keys(layout.BANK)}
 
 
-def test_a_deletion_spares_what_is_shared_and_is_completed_when_there_is_room(server: S3Server) -> None:
+def test_a_deletion_spares_what_is_shared_and_is_completed_when_there_is_space(server: S3Server) -> None:
     rules, server.rules[:] = list(server.rules), []
     bank_on(server.store).delete(SITE, BACKUP)
     volume = Volume(CONTENT + sample("s"), store=server.store)
@@ -84,7 +84,7 @@ def test_a_deletion_spares_what_is_shared_and_is_completed_when_there_is_room(se
     assert volume.read(2) == volume.contents[2]
 
 
-def test_a_collection_makes_room(server: S3Server) -> None:
+def test_a_gc_makes_space(server: S3Server) -> None:
     rules, server.rules[:] = list(server.rules), []
     bank = bank_on(server.client())
     bank.pin(SITE, BACKUP, READER)

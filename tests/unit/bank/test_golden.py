@@ -119,7 +119,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
 
 
 @pytest.mark.parametrize("name", ["locks/claims", *(f"{each}/locks" for each in RELEASES[2:])])
-def test_the_claims_of_locks_are_read(name) -> None:
+def test_the_pvcs_of_locks_are_read(name) -> None:
     store = Golden(name).store
     assert [str(each.locked_until) for each in listing.list_oldest_first(store)] == [
         "None",

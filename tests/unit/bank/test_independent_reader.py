@@ -104,10 +104,10 @@ def test_it_restores_an_incremental_backup(tmp_path: Path, keks: list[KeyEncrypt
         transfer = replace(backup_transfer(content), backup_id=backup_id)
         meter = ProgressMeter(len(content), lambda progress: None)
         run_backup(transfer, bank, glance.api(), meter, Geometry(len(content), CHUNK, 2))
-        bank.seal(SITE, backup_id, VOLUME)
-    borrowed = [key for key in store.objects if key.startswith(layout.session_chunks_prefix(SITE, OTHER_BACKUP))]
+        bank.commit(SITE, backup_id, VOLUME)
+    reused = [key for key in store.objects if key.startswith(layout.session_chunks_prefix(SITE, OTHER_BACKUP))]
     # Chunk 1 became noise; 0, 2, 3 and the tail are the first backup's, 4 and 5 are holes.
-    assert len(borrowed) == 1
+    assert len(reused) == 1
     files, directory = [key_file(tmp_path, kek) for kek in keks], dump(store, tmp_path)
     for backup_id, content in ((BACKUP, CONTENT), (OTHER_BACKUP, CHANGED)):
         done = restore(directory, tmp_path / "out", *files, backup_id=backup_id)

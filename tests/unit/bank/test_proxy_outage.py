@@ -53,7 +53,7 @@ def collected(server: S3Server) -> object:
 
 @pytest.mark.parametrize(("lasts", "step"), [(1, 3), (1_000_000, 1)], ids=["a moment", "for good"])
 @pytest.mark.parametrize("stride", sample_and_all(11, 1))
-def test_a_collection_deletes_nothing_that_it_cannot_read(lasts: int, step: int, stride: int) -> None:
+def test_a_gc_deletes_nothing_that_it_cannot_read(lasts: int, step: int, stride: int) -> None:
     whole = Outage(0, 0)
     during(whole, collected, begun())
     assert whole.seen > 10
@@ -63,7 +63,7 @@ def test_a_collection_deletes_nothing_that_it_cannot_read(lasts: int, step: int,
         with suppress(CinderbankError):
             during(Outage(begins, lasts), collected, store)
         assert kept.items() <= store.objects.items(), f"from request {begins} on"
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
 
 
 def test_the_last_step_of_a_transfer_waits_for_the_store() -> None:

@@ -10,7 +10,7 @@ from tests.fakes.backups import SITE
 from tests.fakes.far_store import Cost
 from tests.scale.aged_bank import AgedBank, backup_id, volume_id
 
-NIGHTS = 48
+DAYS = 48
 """More than the month after which tombstones, and unused attempts, are deleted."""
 
 
@@ -29,26 +29,26 @@ def assert_within(found: dict[str, Cost], new: dict[str, Cost], **more: tuple[fl
 
 def test_a_bank_that_keeps_every_night(new: dict[str, Cost]) -> None:
     assert_within(
-        AgedBank(1, NIGHTS).costs(),
+        AgedBank(1, DAYS).costs(),
         new,
-        backup=(NIGHTS, 1),
-        restore=(NIGHTS, 1),
-        deletion=(3 * NIGHTS, NIGHTS / 2),
-        check=(8 * NIGHTS, NIGHTS / 3),
-        collection=(3 * NIGHTS, NIGHTS / 3),
+        backup=(DAYS, 1),
+        restore=(DAYS, 1),
+        deletion=(3 * DAYS, DAYS / 2),
+        check=(8 * DAYS, DAYS / 3),
+        gc=(3 * DAYS, DAYS / 3),
     )
 
 
-def test_a_bank_that_deletes_a_backup_each_night(new: dict[str, Cost]) -> None:
+def test_a_bank_that_deletes_a_backup_each_day(new: dict[str, Cost]) -> None:
     """Each deleted backup still has a chunk that is needed, so it costs a listing."""
     assert_within(
-        AgedBank(1, NIGHTS, kept=4).costs(),
+        AgedBank(1, DAYS, kept=4).costs(),
         new,
-        backup=(NIGHTS, 2),
-        restore=(NIGHTS, 1),
+        backup=(DAYS, 2),
+        restore=(DAYS, 1),
         deletion=(16, 8),
-        check=(3 * NIGHTS, NIGHTS / 3),
-        collection=(1.5 * NIGHTS, NIGHTS / 3),
+        check=(3 * DAYS, DAYS / 3),
+        gc=(1.5 * DAYS, DAYS / 3),
     )
 
 
@@ -62,11 +62,11 @@ def test_other_volumes_cost_no_backup_or_restore_anything(new: dict[str, Cost]) 
         restore=(0, 0),
         deletion=(2 * volumes, 2),
         check=(22 * volumes, 4 * volumes),
-        collection=(6 * volumes, 2 * volumes),
+        gc=(6 * volumes, 2 * volumes),
     )
 
 
-def test_a_collection_reads_indexes_only_for_chunks_that_may_go() -> None:
+def test_a_gc_reads_indexes_only_for_chunks_that_may_go() -> None:
     aged = AgedBank(2, 3)
     aged.store.now += 2 * ENDED_SESSION_RETENTION
     assert aged.store.cost(aged.collect).requests and not indexes_read(aged)
@@ -81,7 +81,7 @@ def indexes_read(aged: AgedBank) -> set[str]:
     return {key.split("/")[4] for verb, key in aged.store.requests if verb == "GET" and "/index/" in key}
 
 
-def test_a_deletion_that_leaves_the_space_to_a_collection_reads_one_manifest(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_deletion_that_leaves_the_space_to_a_gc_reads_one_manifest(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(freeing, "MAX_PARTS_TO_READ", 3)
     aged = AgedBank(1, 8)
     aged.store.cost(lambda: aged.bank.delete(SITE, backup_id(0, 0)))
@@ -92,8 +92,8 @@ def test_a_deletion_that_leaves_the_space_to_a_collection_reads_one_manifest(mon
 def test_old_tombstones_are_deleted_together() -> None:
     aged = AgedBank(1, 1)
     before = aged.store.cost(aged.collect)
-    for night in range(1, 1000):
-        aged.store.put(layout.tombstone(SITE, backup_id(0, night)), Tombstone(volume_id(0)).dump())
+    for day in range(1, 1000):
+        aged.store.put(layout.tombstone(SITE, backup_id(0, day)), Tombstone(volume_id(0)).dump())
     aged.store.now += 2 * ENDED_SESSION_RETENTION
     assert aged.store.cost(aged.collect).requests == before.requests + 1
     assert not [key for key in aged.store.objects if "/tombs/" in key]

@@ -22,7 +22,7 @@ from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import CatalogFilter, ReadableBackup, UnreadableBackup
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.clock import FakeClock
-from tests.fakes.many_backups import BANK_ID, numbered, numbered_id, seal_body, seal_one
+from tests.fakes.many_backups import BANK_ID, commit_one, commit_record_body, numbered, numbered_id
 from tests.fakes.object_store import MemoryStore
 from tests.sweeps import sampled
 
@@ -40,7 +40,7 @@ def empty() -> MemoryStore:
 def bank_of(*keys: PointKey) -> MemoryStore:
     store = empty()
     for key in keys:
-        seal_one(store, key)
+        commit_one(store, key)
     return store
 
 
@@ -156,7 +156,7 @@ def document_of(store: MemoryStore, key: PointKey) -> dict[str, Any]:
     return parsed
 
 
-def claims(document: dict[str, Any]) -> bytes:
+def pvcs(document: dict[str, Any]) -> bytes:
     more = {
         "phase": "Completed",
         "hooks": [{"exec": ["rm", "-rf", "/"]}],
@@ -167,11 +167,11 @@ def claims(document: dict[str, Any]) -> bytes:
     return json.dumps({**document, **more, "status": more, "spec": more}).encode()
 
 
-def test_claims_that_nobody_asked_for_are_passed_over() -> None:
+def test_pvcs_that_nobody_asked_for_are_skipped() -> None:
     key = numbered(1)
     store = bank_of(key)
     honest = catalog_of(store).look(key)
-    seal_body(store, key, claims(document_of(store, key)))
+    commit_record_body(store, key, pvcs(document_of(store, key)))
     assert catalog_of(store).look(key) == honest
 
 
@@ -209,14 +209,14 @@ HOSTILE: dict[str, Callable[[dict[str, Any]], bytes]] = {
 def test_a_hostile_manifest_is_unreadable_and_nothing_else(name: str) -> None:
     key = numbered(1)
     store = bank_of(key, numbered(2))
-    seal_body(store, key, HOSTILE[name](document_of(store, key)))
+    commit_record_body(store, key, HOSTILE[name](document_of(store, key)))
     found = catalog_of(store).look(key)
     assert isinstance(found, UnreadableBackup)
     assert found.reason and found.message
     assert isinstance(catalog_of(store).look(numbered(2)), ReadableBackup)
 
 
-def test_a_manifest_that_is_not_the_sealed_one() -> None:
+def test_a_manifest_that_is_not_the_committed_one() -> None:
     key = numbered(1)
     store = bank_of(key)
     name = layout.manifest(*key)
@@ -265,11 +265,11 @@ def test_the_worst_manifest_takes_bounded_memory(item: str) -> None:
     store = bank_of(key)
     document = document_of(store, key)
     body = json.dumps({**document, "more": []}).encode()
-    room = MAX_CATALOG_MANIFEST_BYTES - len(body)
+    space = MAX_CATALOG_MANIFEST_BYTES - len(body)
     separators = 1_000_000 - body.count(b",") - body.count(b"{") - body.count(b"[")
-    count = min(room // (len(item) + 1), separators // (1 + item.count("{") + item.count("[")))
+    count = min(space // (len(item) + 1), separators // (1 + item.count("{") + item.count("[")))
     body = body.replace(b'"more": []', f'"more": [{",".join([item] * count)}]'.encode())
-    seal_body(store, key, body)
+    commit_record_body(store, key, body)
     catalog = catalog_of(store)
     tracemalloc.start()
     found = catalog.look(key)

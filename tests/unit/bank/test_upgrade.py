@@ -40,7 +40,7 @@ def numbered(number):
     return f"01KAPZ5J3VQ6Z0C4M8T2R7W9{number:02}"
 
 
-FIRST_TOMB = GOLDEN / "40f5e9e/deletion/bank" / layout.tombstone(SITE, numbered(1))
+FIRST_TOMBSTONE = GOLDEN / "40f5e9e/deletion/bank" / layout.tombstone(SITE, numbered(1))
 
 
 class Golden:
@@ -89,17 +89,17 @@ class Golden:
 
     def delete_as_the_first_release(self, number, *chunks):
         """It writes a tombstone without a cause, and deletes first copies and the chunks that nothing needs."""
-        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMB.read_bytes())
+        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMBSTONE.read_bytes())
         self.take(self.keys(f"{SITE}/seals/{numbered(number)}") + self.keys(f"{SITE}/backups/", numbered(number)))
         self.take(layout.chunk(SITE, numbered(session), 1, index) for session, index in chunks)
         del self.backups[SITE, numbered(number)]
 
     def void_as_the_first_release(self, number):
         """When it finds a manifest without the first copy of its seal, it writes a VOID seal and a tombstone."""
-        seal = json.loads(VOID_RECORD.dump())
-        del seal["sum"]
-        self.store.put(layout.commit_record(SITE, numbered(number), VOLUME), canonical_json(seal))
-        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMB.read_bytes())
+        commit_record = json.loads(VOID_RECORD.dump())
+        del commit_record["sum"]
+        self.store.put(layout.commit_record(SITE, numbered(number), VOLUME), canonical_json(commit_record))
+        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMBSTONE.read_bytes())
         return self.backups.pop((SITE, numbered(number)))
 
     def salvaged(self, number):
@@ -144,8 +144,8 @@ def test_maintenance_loses_nothing_and_deletions_free_everything(name):
         del golden.backups[oldest]
         assert golden.maintain(1) == golden.flaws() == []
     golden.maintain(31)
-    void_seals = [layout.commit_record(SITE, numbered(each), VOLUME) for each in (4, 7) if name in HISTORIES]
-    assert golden.keys("sites/") + golden.keys("scrub/") == void_seals
+    void_commit_records = [layout.commit_record(SITE, numbered(each), VOLUME) for each in (4, 7) if name in HISTORIES]
+    assert golden.keys("sites/") + golden.keys("scrub/") == void_commit_records
 
 
 @pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, *DELETIONS[1:]])
@@ -179,7 +179,7 @@ def test_an_interrupted_first_maintenance_leaves_at_most_one_backup_with_some_of
     assert golden.flaws() == []
 
 
-def test_a_deletion_without_a_roll_is_completed_after_30_days_or_by_deleting_again():
+def test_a_deletion_without_a_deletion_record_is_completed_after_30_days_or_by_deleting_again():
     for days, deletes in ((31, False), (0, True)):
         golden = Golden("40f5e9e/deletion")
         unneeded = layout.chunk(SITE, numbered(1), 1, 1)
@@ -202,7 +202,7 @@ def test_a_bank_that_is_being_copied_keeps_the_chunks_of_backups_that_have_not_a
 
 
 @pytest.mark.parametrize("left", ["seals/", "/index/", "/manifest", "chunks/"])
-def test_any_trace_of_a_lost_backup_keeps_the_chunks_of_a_deletion_without_a_roll(left):
+def test_any_trace_of_a_lost_backup_keeps_the_chunks_of_a_deletion_without_a_deletion_record(left):
     golden = Golden("40f5e9e/deletion")
     lost = golden.take(key for key in golden.keys(numbered(2)) if left not in key)
     [why] = golden.maintain(0, 31, 31)
@@ -211,10 +211,10 @@ def test_any_trace_of_a_lost_backup_keeps_the_chunks_of_a_deletion_without_a_rol
     assert golden.contents() == golden.backups
 
 
-def test_repair_seals_a_backup_that_borrows_from_a_deletion_without_a_roll():
+def test_repair_commits_a_backup_that_reuses_from_a_deletion_without_a_deletion_record():
     golden = Golden("40f5e9e/deletion")
     golden.take([layout.commit_record(SITE, numbered(2), VOLUME)])
-    assert DefectKind.SEAL in dict(golden.flaws())
+    assert DefectKind.COMMIT_RECORD in dict(golden.flaws())
     assert all(flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run())
     assert golden.contents() == golden.backups
 
@@ -227,7 +227,7 @@ def test_a_backup_that_the_first_release_has_voided_is_reported_and_kept(voided,
         golden.maintain(*earlier_pauses_days)
     digest = golden.void_as_the_first_release(voided)
     objects = golden.keys(numbered(voided))
-    reported = [(DefectKind.SEAL, layout.manifest(SITE, numbered(voided), VOLUME))]
+    reported = [(DefectKind.COMMIT_RECORD, layout.manifest(SITE, numbered(voided), VOLUME))]
     assert golden.flaws() == reported
     assert golden.maintain(0, 31, 31) == []
     assert [flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run()] == [False]
@@ -240,7 +240,7 @@ def test_a_backup_that_the_first_release_has_voided_is_reported_and_kept(voided,
     assert golden.maintain(0) == golden.flaws() == golden.keys("chunks/") == []
 
 
-def test_repair_seals_a_backup_that_borrows_from_one_that_the_first_release_has_voided():
+def test_repair_commits_a_backup_that_reuses_from_one_that_the_first_release_has_voided():
     golden = Golden("40f5e9e/deletion")
     digest = golden.void_as_the_first_release(2)
     golden.take([layout.commit_record(SITE, numbered(3), VOLUME)])
@@ -260,7 +260,7 @@ def test_second_copies_do_not_bring_back_what_the_first_release_deletes():
     assert golden.flaws() == []
 
 
-def test_no_roll_is_written_while_the_first_release_deletes_at_a_site():
+def test_no_deletion_record_is_written_while_the_first_release_deletes_at_a_site():
     golden = Golden("40f5e9e/deletion")
     golden.store.now += timedelta(days=20)
     golden.delete_as_the_first_release(3, (3, 1))
@@ -269,7 +269,7 @@ def test_no_roll_is_written_while_the_first_release_deletes_at_a_site():
     assert len(golden.keys("rolls/")) == 2
 
 
-def test_a_roll_is_replaced_when_the_first_release_has_deleted_one_of_its_members():
+def test_a_deletion_record_is_replaced_when_the_first_release_has_deleted_one_of_its_members():
     golden = Golden("40f5e9e/deletion")
     golden.maintain(31)
     golden.delete_as_the_first_release(3, (3, 1))
@@ -296,7 +296,7 @@ def test_a_backup_that_a_release_has_begun_is_completed(name):
     bank, transfer = golden.bank(), replace(backup_transfer(data, attempt=2), backup_id=numbered(7))
     bank.open_session(SITE, numbered(7), VOLUME)
     run_backup(transfer, bank, glance.api(), ProgressMeter(len(data), lambda _: None), Geometry(len(data), CHUNK, 8))
-    bank.seal(SITE, numbered(7), VOLUME)
+    bank.commit(SITE, numbered(7), VOLUME)
     assert bank.find(numbered(7)).reused_bytes > 0
     assert golden.maintain(0, 31, 31) == golden.flaws() == []
     assert golden.contents() == golden.backups | {(SITE, numbered(7)): hashlib.sha512(data).hexdigest()}

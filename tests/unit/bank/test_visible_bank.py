@@ -15,7 +15,7 @@ from cinderbank.model import type_adapter
 from cinderbank.ports.jobs import CheckRequest
 from cinderbank.ports.visibility import Grant, Tenure
 from tests.fakes.backups import bank_on
-from tests.fakes.many_backups import numbered, numbered_id, seal_one
+from tests.fakes.many_backups import commit_one, numbered, numbered_id
 from tests.fakes.object_store import MemoryStore
 from tests.tables import for_each_row
 
@@ -36,7 +36,7 @@ def store_with(backups):
     bank = bank_on(store, "a")
     bank.open()
     for seconds, (site, maker) in backups.items():
-        seal_one(store, numbered(seconds, site), tags={NAMESPACE_UID_TAG: maker} if maker else {})
+        commit_one(store, numbered(seconds, site), tags={NAMESPACE_UID_TAG: maker} if maker else {})
     update_markers(bank, SUCCESSOR, [])
     return store
 

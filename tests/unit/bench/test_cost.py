@@ -20,8 +20,8 @@ PROGRAM = f"{WORK}; import sys; sum(range(2_000_000)); print('done', flush=True)
 
 def test_a_line_of_proc() -> None:
     columns = "S 7 8 9 0 -1 0 0 0 0 0 150 50 9 9 20 0 1 0 1234 0 0"
-    ticks = os.sysconf("SC_CLK_TCK")
-    assert Look.parse(f"42 (a b) c) {columns}") == Look(42, 7, 9, 1234, 200 / ticks)
+    reconciliations = os.sysconf("SC_CLK_TCK")
+    assert Look.parse(f"42 (a b) c) {columns}") == Look(42, 7, 9, 1234, 200 / reconciliations)
 
 
 def test_a_watch_sees_cpu_time_and_memory_of_what_it_was_told() -> None:

@@ -36,11 +36,11 @@ def test_a_get_of_a_retention_counts_as_a_retention_request(gets: int) -> None:
     requests = [Request("PUT", "/a", RETENTION), Request("PUT", "/b", frozenset())]
     requests += [Request("GET", "/", frozenset({"versions"})), *[Request("GET", "/a", RETENTION)] * gets]
     counts = Generation(1, {"a", "b", "c", "d"}, requests).counts()
-    night = {**counts, names.WITHOUT_LOCK: 1, names.CHUNKS: 2, names.GENERATION: 0}
+    day = {**counts, names.WITHOUT_LOCK: 1, names.CHUNKS: 2, names.GENERATION: 0}
     rows = [
         Measurement(action, names.OWN, case, 1, counts=counted)
         for case in names.LOCK_CASES
-        for action, counted in ((names.NIGHT, night), (names.GENERATION, counts))
+        for action, counted in ((names.DAY, day), (names.GENERATION, counts))
     ]
     results = {"locks": part("locks", *rows)}
     assert {name: value for name, value in figures(results)[0].items() if name.startswith("lock_")} == {

@@ -20,9 +20,7 @@ ROWS = [
     Measurement(names.RESTORE, names.ZSTD, names.LARGE, seconds=80),
     Measurement(names.RESTORE, names.OWN_CEPH, names.SMALL, seconds=8),
     *(
-        Measurement(
-            names.NIGHT, names.OWN_CEPH, names.PG_LIGHT, counts={names.STORED_BYTES: it, names.FETCHED_BYTES: 3}
-        )
+        Measurement(names.DAY, names.OWN_CEPH, names.PG_LIGHT, counts={names.STORED_BYTES: it, names.FETCHED_BYTES: 3})
         for it in (1, 3)
     ),
     Measurement(names.RESTORE, names.OWN_CEPH, names.PG_LIGHT, seconds=8),

@@ -128,7 +128,7 @@ def test_variables_choose_region_and_project(run, cloud, auth, export):
         (b"", "no entry under `clouds`"),
     ],
 )
-def test_a_broken_file_is_named_and_not_passed_over(run, cloud, auth, content, cause, caplog):
+def test_a_broken_file_is_named_and_not_skipped(run, cloud, auth, content, cause, caplog):
     write(".config/openstack/clouds.yaml", {"auth": auth})
     Path("clouds.yaml").write_bytes(content)
     said = run(PLAN, 64).err

@@ -38,7 +38,7 @@ def run(capsys):
 
 @pytest.fixture
 def kube():
-    newest = made("db-3", 2, claim="db")
+    newest = made("db-3", 2, pvc="db")
     reports = verdict("db", volumeID=volume_id("db-3")), verdict("logs", "TooOld"), verdict("cache", "Excluded")
     objects = [
         team_bank(*reports),
@@ -46,7 +46,7 @@ def kube():
         *failback("db"),
         newest,
         drill(newest),
-        made("logs", 50, claim="logs"),
+        made("logs", 50, pvc="logs"),
         *bound("db", "db-3", labels={"app": "db"}),
         *bound("logs"),
         *bound("cache"),

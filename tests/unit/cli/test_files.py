@@ -35,12 +35,12 @@ def made(s3, tmp_path):
     (image := tmp_path / "image").write_bytes(b"data")
     now = datetime.now(UTC)
 
-    def make(name, claim="", hours=0, **more):
-        tags = dict(zip(("cinderbank.io/pvc-namespace", "cinderbank.io/pvc-name"), claim.split("/"), strict=False))
+    def make(name, pvc="", hours=0, **more):
+        tags = dict(zip(("cinderbank.io/pvc-namespace", "cinderbank.io/pvc-name"), pvc.split("/"), strict=False))
         about = {
             "volume_id": str(uuid.uuid5(uuid.NAMESPACE_DNS, name)),
             "volume_name": name,
-            "tags": tags if claim else {},
+            "tags": tags if pvc else {},
         }
         return back_up_image(bank_on(s3.store), image, snapshot_at=now - timedelta(hours=hours), **about, **more)
 

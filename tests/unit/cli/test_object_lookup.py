@@ -26,8 +26,8 @@ def pending(body):
 
 
 def test_the_newest_backup_of_a_volume_may_not_have_begun():
-    last_night = samples.backup(NAME, 24)
-    cluster = cluster_with(last_night, pending(new_object(VOLUME_BACKUP, NAME, last_night["spec"], NAME)))
+    last_day = samples.backup(NAME, 24)
+    cluster = cluster_with(last_day, pending(new_object(VOLUME_BACKUP, NAME, last_day["spec"], NAME)))
     [found] = find_objects(cluster, [NAME], by_volume=True)
     assert found["metadata"]["name"] == "tonight"
 

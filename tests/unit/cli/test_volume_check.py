@@ -48,7 +48,7 @@ def back_up(s3, bank_file):
         where = {"bank_id": bank.open().bank_id, "backup_id": backup_id, "keys": bank.writing_keys()}
         write_chunks(s3.store, sample("t"), **where, about=about)
         if is_finished:
-            bank.seal(SITE, backup_id, volume_id)
+            bank.commit(SITE, backup_id, volume_id)
         return CommitKey(SITE, backup_id, volume_id)
 
     return back_up

@@ -62,15 +62,15 @@ def server_set(name, hour, lacks=""):
 
 
 @pytest.mark.parametrize(
-    "night",
+    "day",
     [
         pytest.param(lambda hour: server_set("a", hour) + server_set("b", hour + 1), id="two servers"),
         pytest.param(lambda hour: server_set("a", hour) + single("v", hour + 1), id="a server and a volume"),
         pytest.param(lambda hour: single("u", hour) + single("v", hour) + single("w", hour + 1), id="one second"),
     ],
 )
-def test_the_first_backups_of_a_bank_do_not_stay_forever(night):
-    assert kept_of(night(0) + night(24) + night(48)) == {each.key.backup_id for each in night(48)}
+def test_the_first_backups_of_a_bank_do_not_stay_forever(day):
+    assert kept_of(day(0) + day(24) + day(48)) == {each.key.backup_id for each in day(48)}
 
 
 def test_single_backups_do_not_replace_the_last_set_with_the_root_disk():

@@ -75,5 +75,5 @@ def test_a_restore_completes(kube):
             return RestoreContext(**usual, standbys=KubeStandbys(context, key, StandbyMode.AUTO, "main", "project", {}))
 
     simulation = run(InCluster())
-    assert simulation.stored.record.memory.outcome.phase is Phase.COMPLETED
+    assert simulation.stored.record.state.outcome.phase is Phase.COMPLETED
     assert [each.content for each in simulation.cloud.volumes.values()] == ["data"]

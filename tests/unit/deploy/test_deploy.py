@@ -26,7 +26,7 @@ def documents(path: Path) -> list[Object]:
 
 INSTALLED = documents(DEPLOY / "cinderbank.yaml")
 PERSISTENT_VOLUMES = documents(DEPLOY / "persistent-volumes.yaml")
-FOR_CLAIMS = PERSISTENT_VOLUMES + documents(DEPLOY / "replace-claims.yaml")
+FOR_PVCS = PERSISTENT_VOLUMES + documents(DEPLOY / "replace-claims.yaml")
 RENDERED = [path for path in DEPLOY.rglob("*.yaml") if "\n# Source: cinderbank/templates/" in path.read_text()]
 
 
@@ -59,7 +59,7 @@ def unknown_fields(value: Any, kind: str, path: str) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "document", INSTALLED + FOR_CLAIMS, ids=lambda each: f"{each['kind']}-{each['metadata']['name']}"
+    "document", INSTALLED + FOR_PVCS, ids=lambda each: f"{each['kind']}-{each['metadata']['name']}"
 )
 def test_kubernetes_knows_every_field(document: Object) -> None:
     assert unknown_fields(document, f"V1{document['kind']}", document["kind"]) == []
@@ -98,7 +98,7 @@ def test_secrets_are_only_read_by_name() -> None:
 
 
 def test_no_rule_is_wild() -> None:
-    roles = [each for each in INSTALLED + FOR_CLAIMS if each["kind"] in ("ClusterRole", "Role")]
+    roles = [each for each in INSTALLED + FOR_PVCS if each["kind"] in ("ClusterRole", "Role")]
     words = [word for role in roles for rule in role["rules"] for words in rule.values() for word in words]
     assert words
     assert not any("*" in word for word in words)
@@ -106,27 +106,27 @@ def test_no_rule_is_wild() -> None:
 
 def test_every_role_is_the_operator_s_or_the_users_() -> None:
     """Jobs have no rights: nothing is bound to another account, and their Pods get no token."""
-    bindings = [each for each in INSTALLED + FOR_CLAIMS if each["kind"].endswith("RoleBinding")]
+    bindings = [each for each in INSTALLED + FOR_PVCS if each["kind"].endswith("RoleBinding")]
     account = {"kind": "ServiceAccount", "name": "cinderbank-operator", "namespace": "cinderbank-system"}
     assert [each["subjects"] for each in bindings] == [[account]] * 7
     assert [pod["automountServiceAccountToken"] for pod in PODS] == [True, False]
 
 
 def test_persistent_volumes_are_only_had_by_name() -> None:
-    assert rights(PERSISTENT_VOLUMES) == {
+    assert permissions(PERSISTENT_VOLUMES) == {
         *(("persistentvolumes", verb) for verb in ("get", "create", "delete")),
         *(("nodes", "list"), ("storageclasses", "get"), ("persistentvolumeclaims", "watch"), ("pods", "list")),
     }
     assert not any("persistentvolumes" in rule["resources"] for rule in OPERATOR_RULES)
 
 
-def rights(objects: list[Object]) -> set[tuple[str, str]]:
+def permissions(objects: list[Object]) -> set[tuple[str, str]]:
     rules = [rule for each in objects for rule in each.get("rules", ())]
     return {(resource, verb) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
 
 
 def test_cluster_banks_add_only_the_permissions_that_they_need() -> None:
-    added = rights(documents(DEPLOY / "cluster-banks.yaml"))
+    added = permissions(documents(DEPLOY / "cluster-banks.yaml"))
     assert added == {
         *(("clusterbackupbanks", verb) for verb in ("get", "list", "watch", "patch")),
         *((kind, verb) for kind in ("backupbanks", "volumebackuppolicies") for verb in ("create", "delete")),
@@ -134,11 +134,11 @@ def test_cluster_banks_add_only_the_permissions_that_they_need() -> None:
         *((kind, "list") for kind in ("namespaces", "persistentvolumes", "resourcequotas", "storageclasses")),
         ("namespaces", "watch"),
     }
-    assert not added & rights([{"rules": OPERATOR_RULES}, *PERSISTENT_VOLUMES])
+    assert not added & permissions([{"rules": OPERATOR_RULES}, *PERSISTENT_VOLUMES])
 
 
 def test_no_user_role_includes_cluster_banks() -> None:
-    assert not any(resource.startswith("clusterbackupbanks") for resource, _ in rights(INSTALLED))
+    assert not any(resource.startswith("clusterbackupbanks") for resource, _ in permissions(INSTALLED))
 
 
 def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
@@ -158,7 +158,7 @@ def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
         of_operator = [name for name in denying if "-guard" not in name]  # those limit the other controllers
         policies = [named("ValidatingAdmissionPolicy", name, before)["spec"] for name in of_operator]
         rules = [rule for each in policies for rule in each["matchConstraints"]["resourceRules"]]
-        for right in rights(objects) & limits.keys():
+        for right in permissions(objects) & limits.keys():
             assert any(right[0] in each["resources"] and limits[right] in each["operations"] for each in rules), path
             checked += 1
         for each in policies:  # wherever a kustomization moves the account
@@ -166,12 +166,12 @@ def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
     assert checked == 10
 
 
-def test_an_operator_of_single_namespaces_gets_no_right_to_all_claims_or_pods() -> None:
+def test_an_operator_of_single_namespaces_gets_no_right_to_all_pvcs_or_pods() -> None:
     files = [*(DEPLOY / "overlays/namespaced").glob("*.yaml"), DEPLOY / "persistent-volumes/operator.yaml"]
     objects = [each for path in files for each in documents(path)]
-    everywhere = rights([each for each in objects if each["kind"] == "ClusterRole"])
+    everywhere = permissions([each for each in objects if each["kind"] == "ClusterRole"])
     assert {resource for resource, _ in everywhere} == {"persistentvolumes", "nodes", "storageclasses"}
-    assert rights(objects) >= rights(FOR_CLAIMS)
+    assert permissions(objects) >= permissions(FOR_PVCS)
 
 
 def test_rules_name_our_kinds() -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.environment.ports import FIRST_PORT, Ports
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 from tests.environment.up import GROUPS, UpFailed, chosen, parts
 
 
@@ -19,11 +19,11 @@ def test_what_is_optional_comes_only_when_it_is_named() -> None:
     assert names("cinder-backup", "s3") == {"cinder-backup", *GROUPS["s3"]}
 
 
-def test_the_old_site_is_no_site_of_a_usual_rig(tmp_path: Path) -> None:
-    rig = Rig(tmp_path, Ports(FIRST_PORT), parts())
+def test_the_old_site_is_no_site_of_a_usual_test_env(tmp_path: Path) -> None:
+    test_env = RealEnvironment(tmp_path, Ports(FIRST_PORT), parts())
     assert "zed" not in names()
-    assert [site.letter for site in rig.sites] == ["a", "b"]
-    assert rig.site("z").venv != rig.site("a").venv
+    assert [site.letter for site in test_env.sites] == ["a", "b"]
+    assert test_env.site("z").venv != test_env.site("a").venv
 
 
 def test_every_part_that_a_part_needs_is_there() -> None:

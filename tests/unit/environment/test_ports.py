@@ -31,7 +31,7 @@ def test_no_block_reaches_into_the_ports_of_outgoing_connections() -> None:
     assert ports.FIRST_PORT + ports.BLOCKS * ports.BLOCK_PORTS <= 32768
 
 
-def test_a_block_with_a_listener_in_it_is_passed_over(tmp_path: Path) -> None:
+def test_a_block_with_a_listener_in_it_is_skipped(tmp_path: Path) -> None:
     usual = ports.choose(tmp_path / "first").first
     (tmp_path / "first" / "ports.json").unlink()
 

@@ -40,10 +40,10 @@ def test_it_says_what_it_uses_and_how_to_end_it() -> None:
         assert words in said.stdout
 
 
-def test_too_little_room_is_named_with_the_way_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_too_little_space_is_named_with_the_way_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(preflight, "NEEDED_DISK_GIB", 10**6)
     monkeypatch.setattr(preflight, "STATE", tmp_path / "missing")
-    found = dict(preflight._room())
+    found = dict(preflight._space())
     assert any("GiB of disk are free" in problem for problem in found)
     assert any("make room for" in way_out for way_out in found.values())
 

@@ -54,7 +54,7 @@ def test_start_is_idempotent(supervisor: Supervisor, tmp_path: Path) -> None:
     assert supervisor.pid("one") == first
 
 
-def test_another_supervisor_of_the_same_rig_knows_the_process(supervisor: Supervisor, tmp_path: Path) -> None:
+def test_another_supervisor_of_the_same_test_env_knows_the_process(supervisor: Supervisor, tmp_path: Path) -> None:
     one = service(tmp_path, MARK + "exec sleep 3600")
     supervisor.add(one)
     supervisor.start("one")
@@ -226,8 +226,8 @@ def test_the_start_time_is_that_of_the_process(supervisor: Supervisor, tmp_path:
 
     assert own is not None and began is not None
     assert started_at(own) < began
-    tick = 0.1  # the kernel says the start in 1/100 s, and the uptime too
-    assert before - tick <= began <= time.time() + tick
+    reconcile = 0.1  # the kernel says the start in 1/100 s, and the uptime too
+    assert before - reconcile <= began <= time.time() + reconcile
 
 
 def test_a_service_is_recorded_only_after_it_has_entered_the_namespace(supervisor, tmp_path):

@@ -44,8 +44,8 @@ def test_a_larger_budget_allows_more_chunks_and_threads_but_starts_alike(request
     resources.set_budget(budget_mib * MIB)
     limits = limits_for(4 * MIB, cores=32)
     assert (limits.computing, limits.in_flight) == (threads, 6)
-    assert resources.max_chunks_in_memory(4 * MIB, 0) == chunks < RequestLimiter().pace.most
-    assert RequestLimiter(5).pace.most == 5
+    assert resources.max_chunks_in_memory(4 * MIB, 0) == chunks < RequestLimiter().state.maximum
+    assert RequestLimiter(5).state.maximum == 5
 
 
 @pytest.mark.parametrize(

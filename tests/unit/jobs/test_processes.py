@@ -32,8 +32,8 @@ KEK = KeyEncryptionKey(os.urandom(32))
 BANK = BankConfig(S3Location("http://127.0.0.1:9", "bucket"), S3Credentials("user", SECRET), SITE, keks=(KEK,))
 CLOUD = JobCloud("cloud", b"clouds: {cloud: {auth: {password: pass-word-1}}}\n", b"-----CA-----")
 ACCESS = JobAccess(BANK, CLOUD)
-TRANSFER, CHECK, COLLECTION = backup_transfer(b"1234"), CheckRequest("full"), GcRequest(50)
-KINDS = ((TRANSFER, of_jobs.TRANSFER), (CHECK, of_jobs.CHECK), (COLLECTION, of_jobs.GC))
+TRANSFER, CHECK, GC = backup_transfer(b"1234"), CheckRequest("full"), GcRequest(50)
+KINDS = ((TRANSFER, of_jobs.TRANSFER), (CHECK, of_jobs.CHECK), (GC, of_jobs.GC))
 BLOCKS = "signal.pause()"
 
 
@@ -140,8 +140,8 @@ def test_progress_then_success(programs: Programs) -> None:
         (TRANSFER, FAILED),
         (CHECK, CheckEnded(CHECKED, ("größer",))),
         (CHECK, JobFailed("BankUnavailable", "away", retryable=True)),
-        (COLLECTION, GcEnded(12, 3400, 1, complete=True)),
-        (COLLECTION, GcEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")),
+        (GC, GcEnded(12, 3400, 1, complete=True)),
+        (GC, GcEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")),
     ],
 )
 def test_what_a_job_says_is_heard_as_it_was_said(programs: Programs, of: Request, said: object) -> None:
@@ -176,7 +176,7 @@ def test_every_end(programs: Programs, program: str, expected: JobFailed | str) 
     assert expected in facts.message
 
 
-@pytest.mark.parametrize(("of", "reason"), [(CHECK, "CheckDied"), (COLLECTION, "CollectionDied")])
+@pytest.mark.parametrize(("of", "reason"), [(CHECK, "CheckDied"), (GC, "CollectionDied")])
 def test_what_has_died_is_told_by_its_kind(programs: Programs, of: Request, reason: str) -> None:
     assert programs.outcome("pass", of).reason == reason
 
@@ -238,7 +238,7 @@ def test_one_at_a_time_and_whoever_waits_is_woken(programs: Programs) -> None:
 
 def test_an_object_may_have_a_job_of_each_kind(programs: Programs) -> None:
     """As a bank that is collected while its backups are copied."""
-    for kind, of in (("Transfer", TRANSFER), ("Check", CHECK), ("Collection", COLLECTION)):
+    for kind, of in (("Transfer", TRANSFER), ("Check", CHECK), ("Collection", GC)):
         programs.run(BLOCKS, of=of)
         with pytest.raises(Conflict) as conflict:
             programs.run(BLOCKS, of=of)

@@ -185,7 +185,7 @@ def test_each_bank_of_a_copy_has_its_own_limits(near: S3Server, monkeypatch: pyt
 
     class Watched(S3Store):
         def __init__(self, location: S3Location, credentials: S3Credentials, **options: Any) -> None:
-            limits[credentials.access_key] = (options["bandwidth"] is not None, options["limiter"].pace.most)
+            limits[credentials.access_key] = (options["bandwidth"] is not None, options["limiter"].state.maximum)
             super().__init__(location, credentials, **options)
 
     # The real client does the work: a server sees a limit only as a duration.
@@ -194,8 +194,8 @@ def test_each_bank_of_a_copy_has_its_own_limits(near: S3Server, monkeypatch: pyt
         target = bank(far, "far", bandwidth_bytes_per_second=1 << 30, concurrent_requests=3)
         assert isinstance(done(COPY, JobAccess(bank(near, "near"), target=target)), TransferSucceeded)
     assert limits["user-of-far"] == (True, 3)
-    is_limited, most_requests = limits["user-of-near"]
-    assert not is_limited and most_requests > 3
+    is_limited, max_requests = limits["user-of-near"]
+    assert not is_limited and max_requests > 3
 
 
 @pytest.mark.parametrize(("request_", "missing"), [(COPY, "target"), (backup_transfer(CONTENT), "cloud")])
@@ -218,7 +218,7 @@ def test_a_check_tells_what_is_damaged(near: S3Server) -> None:
     assert found.progress.examples[0].lost
 
 
-def test_a_collection_tells_what_it_freed(near: S3Server) -> None:
+def test_a_gc_tells_what_it_freed(near: S3Server) -> None:
     ended = done(GcRequest(50), JobAccess(bank(near, "near")))
     assert ended == GcEnded(0, 0, 0, True, current_bytes=ended.current_bytes, live_backups=1)
     assert ended.current_bytes > 0

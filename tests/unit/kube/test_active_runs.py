@@ -31,7 +31,7 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
     assert kube.get(PATH) == written
 
 
-def test_restores_that_may_hold_a_claim_are_counted_as_swaps() -> None:
+def test_restores_that_may_hold_a_pvc_are_counted_as_rollbacks() -> None:
     kube, restores = FakeKube(), RestoreIndex()
     kube.put(PATH, {"kind": "ConfigMap", "metadata": {"name": CONFIG_MAP_NAME}})
     statuses = [{"swap": {"stage": each}} for each in ("Reserved", "Committed", "Closed", "Stopped")]
@@ -40,7 +40,7 @@ def test_restores_that_may_hold_a_claim_are_counted_as_swaps() -> None:
         body = {"kind": VOLUME_RESTORE, "metadata": metadata, "spec": {"target": target}, "status": status}
         raw = kube.put(object_path(VOLUME_RESTORE, "team", metadata["name"]), body)
         restores.see(key_of(raw), raw)
-    ActiveRunPublisher(kube, "home", ResourceInventory(), restores.count_swapping).publish()
+    ActiveRunPublisher(kube, "home", ResourceInventory(), restores.count_rolling_back).publish()
     assert kube.get(PATH)["data"]["swaps"] == "3"
 
 

@@ -72,7 +72,7 @@ def operator(cluster: CountingKube, tmp_path: Path) -> Iterator[Operator]:
         namespaces=("team",),
         listen_port=0,
         listen_address="127.0.0.1",
-        max_concurrent_ticks=1,
+        max_concurrent_reconciliations=1,
         blocked_retry_seconds=0.05,
     )
     operator = Operator(settings, cluster, tmp_path, threading.Event())  # type: ignore[arg-type]
@@ -90,12 +90,12 @@ def test_a_missing_secret_is_asked_for_once_for_all_and_wakes_them(cluster: Coun
     operator._workers.start()
     assert cluster.reasons(MANY) == dict.fromkeys(names, "SecretNotFound")
     secret, objects = secret_path("team", "cloud"), kind_path(VOLUME_BACKUP, "team")
-    ticks = {name: cluster.read[f"{objects}/{name}"] for name in names}
+    reconciliations = {name: cluster.read[f"{objects}/{name}"] for name in names}
     asked = cluster.read[secret]
     operator._resync.run_once()
     while cluster.read[secret] < asked + 3:
         operator._stop.wait(0.01)
-    assert {name: cluster.read[f"{objects}/{name}"] for name in names} == ticks, (
+    assert {name: cluster.read[f"{objects}/{name}"] for name in names} == reconciliations, (
         "they wait for it, and not in the queue"
     )
     cluster.put(secret, {"metadata": {"namespace": "team", "name": "cloud"}, "data": {}})

@@ -15,7 +15,7 @@ from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import TransferProgress
 from cinderbank.kube.client import KubeApi, api_error
 from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
-from cinderbank.runs.state import Memory, Phase, RunReport
+from cinderbank.runs.state import Phase, RunReport, RunState
 from tests.fakes.kubeconfigs import session_with
 
 
@@ -142,7 +142,7 @@ class PublishedObject:
     def publish(self, what: RunReport) -> bool:
         """One tick; whether it wrote."""
         before = len(self.api.applied)
-        self.records().publish(Memory(), what)
+        self.records().publish(RunState(), what)
         written = len(self.api.applied) > before
         if written:
             self.raw = target(status=self.api.applied[-1][1]["status"], version="9")
@@ -226,8 +226,8 @@ def test_a_status_goes_to_the_subresource_of_this_very_object_and_version() -> N
     bench = PublishedObject()
     bench.raw = target(version="17")
     records = bench.records()
-    records.remember(Memory(), report())
-    records.publish(Memory(), report(phase=Phase.COMMITTING))
+    records.remember(RunState(), report())
+    records.publish(RunState(), report(phase=Phase.COMMITTING))
     for path, body in bench.api.applied:
         assert path.endswith("/namespaces/team/volumebackups/nightly/status")
         assert set(body) == {"apiVersion", "kind", "metadata", "status"}
@@ -293,7 +293,7 @@ def test_events_are_bounded_and_never_raise() -> None:
     assert said(bench, *map(str, range(5000))) == 0
 
 
-def test_a_namespace_that_says_much_leaves_room_for_the_others() -> None:
+def test_a_namespace_that_says_much_leaves_space_for_the_others() -> None:
     bench = PublishedObject()
     events = KubeEvents(bench.api, "pod", clock=bench.clock)  # type: ignore[arg-type]
     events.start()

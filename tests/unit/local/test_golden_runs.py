@@ -58,7 +58,7 @@ def test_the_same_command_finds_its_record_with_all_intents(runs, verb):
     raw = json.loads((runs / verb / "run.json").read_text())
     run = FileRecords(runs / verb, raw)
     assert run.serves(raw["asked"])
-    assert len(run.memory.intents) == len(raw["status"]["intents"])
+    assert len(run.state.intents) == len(raw["status"]["intents"])
 
 
 @pytest.mark.usefixtures("preloaded")

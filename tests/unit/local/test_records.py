@@ -33,7 +33,7 @@ def folder(tmp_path: Path) -> Iterator[RunFolder]:
 
 def end(run: FileRecords, phase: Phase, *intents: StepIntent) -> None:
     run.remember(
-        replace(run.memory, outcome=RunOutcome(phase, "Why", "", NOW, True), intents=intents), RunReport(phase, ())
+        replace(run.state, outcome=RunOutcome(phase, "Why", "", NOW, True), intents=intents), RunReport(phase, ())
     )
 
 

@@ -81,7 +81,7 @@ class SimultaneousBackups:
             simulation = self.simulations[number]
             now = began_at + timedelta(seconds=self.seconds)
             simulation.clock.advance((now - simulation.clock.now()).total_seconds())
-            again_after = simulation.tick().requeue_after_seconds
+            again_after = simulation.reconcile().requeue_after_seconds
             heapq.heappush(threads, self.seconds)
             if again_after is not None:
                 heapq.heappush(due, (self.seconds + again_after, number))
@@ -148,10 +148,10 @@ def test_a_refusal_of_one_team_slows_down_only_that_team(house: LoginNamespaces,
             bystander.cinder.volume_types()
         return house.seconds - began_at
 
-    for team, least, most in (("one", 0, 4.1), ("two", 5, 8)):
+    for team, minimum, maximum in (("one", 0, 4.1), ("two", 5, 8)):
         with pytest.raises(Unavailable):
             house.open(team).cinder.quota_left()
-        assert least < seconds_for_forty() < most
+        assert minimum < seconds_for_forty() < maximum
     house.seconds += 60
     assert seconds_for_forty() < 4.1
 

@@ -213,7 +213,7 @@ def test_small_things_do_not_become_hundreds_of_mebibytes(cloud: ScriptedCloud, 
         OpenStackCinder(connection).volume_types()
 
 
-def test_large_answers_have_room_as_long_as_few_are_at_work(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_answers_have_space_as_long_as_few_are_at_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Eight hostile clouds at once are no more than one, and no reason to refuse what is of the usual size."""
     large, held = _ResponseBudget(), []
     for _ in range(20):

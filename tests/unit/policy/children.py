@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
-from cinderbank.policy.volume_selection import Child, ChildState, child_name
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, child_name
 from tests.fakes.clock import START
 
 DAY = timedelta(days=1)
@@ -19,16 +19,23 @@ def volume(number: int, name: str = "", **fields: object) -> VolumeFacts:
 
 
 def child(
-    days: float, state: ChildState = ChildState.GOOD, *, of: int = 1, hold: bool = False, policy: str = "nightly"
-) -> Child:
+    days: float,
+    state: PolicyBackupState = PolicyBackupState.GOOD,
+    *,
+    of: int = 1,
+    hold: bool = False,
+    policy: str = "nightly",
+) -> PolicyBackup:
     """A backup that was taken so many days after START."""
     at = START + timedelta(days=days)
     return made_at(at, state, of=of, hold=hold, policy=policy)
 
 
-def made_at(at: datetime, state: ChildState, *, of: int = 1, hold: bool = False, policy: str = "nightly") -> Child:
+def made_at(
+    at: datetime, state: PolicyBackupState, *, of: int = 1, hold: bool = False, policy: str = "nightly"
+) -> PolicyBackup:
     name = child_name(policy, volume_id(of), at)
-    return Child(
+    return PolicyBackup(
         name=name,
         uid=f"uid-{name}",
         volume_id=volume_id(of),

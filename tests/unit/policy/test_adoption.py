@@ -20,7 +20,7 @@ from cinderbank.policy.adoption import NamespaceIdentity, find_predecessor
 from cinderbank.policy.volume_selection import child_name, run_label
 from cinderbank.ports.bank import BackupProvenance
 from tests.fakes.clock import START
-from tests.fakes.many_backups import seal_body, seal_one
+from tests.fakes.many_backups import commit_one, commit_record_body
 from tests.unit.controllers.policy.test_reconciler import API, BACKUPS, HOUR, TEMPLATE, PolicyOperator
 from tests.unit.policy.children import DAY, volume, volume_id
 from tests.unit.policy.failing_runs import later
@@ -49,7 +49,7 @@ def stored(house, days, number=1, *, policy="nightly", namespace="team", site="a
     at = START + days * DAY
     key, name = key_at(at, number, site), name or child_name(policy, volume_id(number), at)
     maker = {lineage.OBJECT_TAG: f"{namespace}/{name}", lineage.RUN_TAG: run_label(at)} if namespace else {}
-    seal_one(house.store, key, backup_name=name, tags=maker | (tags or {}))
+    commit_one(house.store, key, backup_name=name, tags=maker | (tags or {}))
     return key.backup_id
 
 
@@ -65,7 +65,7 @@ def finish(house):
     later(house, 5)
 
 
-def nights(house, count):
+def run_daily(house, count):
     for _ in range(count):
         later(house, 24 * HOUR)
         finish(house)
@@ -85,7 +85,7 @@ def test_earlier_backups_are_counted_and_stay(namespace):
     house = rebuilt()
     for days in (-3, -2, -1):
         stored(house, days, namespace=namespace)
-    nights(house, 3)
+    run_daily(house, 3)
     times = {"oldestTime": "2026-11-19T12:00:00Z", "newestTime": "2026-11-21T12:00:00Z"}
     assert house.status["earlierBackups"] == {"count": 3, "volumes": 1, "unproven": 0, **times}
     assert applied(house) == ("False", "EarlierBackups")
@@ -94,13 +94,13 @@ def test_earlier_backups_are_counted_and_stay(namespace):
 
 def test_backups_of_others_are_not_its_own():
     house = rebuilt(adopt="Prune")
-    claim = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
+    pvc = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
     stored(house, -1, namespace="other")
     stored(house, -2, policy="hourly")
     stored(house, -3, site="b")
     stored(house, -4, tags={lineage.RUN_TAG: ""})  # a user's object with such a name
-    stored(house, -5, namespace="", tags=claim | {f"{lineage.PVC_METADATA_TAG}0": "{}"})
-    stored(house, -6, 7, namespace="", tags=claim)
+    stored(house, -5, namespace="", tags=pvc | {f"{lineage.PVC_METADATA_TAG}0": "{}"})
+    stored(house, -6, 7, namespace="", tags=pvc)
     house.settle()
     assert "earlierBackups" not in house.status and not house.children()
     assert applied(house) == ("True", "Applied")
@@ -111,7 +111,7 @@ def test_what_may_be_its_own_is_named_and_never_adopted():
     house.inventory.select(Key("VolumeBackupPolicy", "other", "nightly", "uid"), None, frozenset({volume_id(1)}))
     stored(house, -1, namespace="")  # the policy next door has this volume too
     stored(house, -2, 7, namespace="")  # of a volume that nobody knows
-    seal_body(house.store, key_at(START - 3 * DAY), b"unreadable")
+    commit_record_body(house.store, key_at(START - 3 * DAY), b"unreadable")
     house.settle()
     assert (house.status["earlierBackups"]["count"], house.status["earlierBackups"]["unproven"]) == (0, 3)
     assert applied(house) == ("False", "EarlierBackups") and not house.children()
@@ -130,8 +130,8 @@ def test_a_clone_does_not_adopt_the_backups_of_the_policy_next_door(sign):
     house = rebuilt(adopt="Prune")
     marks, other = {lineage.ORIGIN: volume_id(1)}, Key("VolumeBackupPolicy", "other", "nightly", "uid")
     house.clouds.found = [volume(2, metadata=marks), replace(volume(3, metadata=marks), name="theirs")]
-    claim = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
-    stored(house, -1, namespace="", tags=claim if sign == "claim" else None)
+    pvc = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
+    stored(house, -1, namespace="", tags=pvc if sign == "claim" else None)
     if sign == "restored":
         house.inventory.select(other, ProjectKey("other", "cloud", "cloud"), frozenset({volume_id(3)}))
     elif sign == "not listed yet":
@@ -147,7 +147,7 @@ def test_adopted_backups_are_kept_until_pruning_is_asked_for():
     house.settle()
     assert not any("deletionPolicy" in each["spec"] or each["spec"]["hold"] for each in house.children())
     finish(house)
-    nights(house, 3)
+    run_daily(house, 3)
     assert (adopted(house), applied(house)) == (ids, ("False", "AdoptedKept"))
     house.kube.merge_patch(f"{BACKUPS}/{house.children()[1]['metadata']['name']}", {"spec": {"hold": True}})
     house.change(retention={"adopt": "Prune"})
@@ -155,7 +155,7 @@ def test_adopted_backups_are_kept_until_pruning_is_asked_for():
     assert adopted(house) == [ids[1]]
 
 
-def test_what_the_rules_would_not_have_left_is_held_also_over_several_ticks():
+def test_what_the_rules_would_not_have_left_is_held_also_over_several_reconciliations():
     house = rebuilt(adopt="Prune", keepLast=25)
     ids = [stored(house, days) for days in range(-50, 0)]
     for _ in range(4):
@@ -169,12 +169,12 @@ def test_nothing_is_pruned_while_another_cluster_makes_backups_of_this_policy():
     ids = [stored(house, -0.5)]
     house.settle()
     finish(house)
-    for night in range(3):
-        ids.append(stored(house, night + 0.5))
-        nights(house, 1)
+    for day in range(3):
+        ids.append(stored(house, day + 0.5))
+        run_daily(house, 1)
         finish(house)
     assert (adopted(house), applied(house)) == (ids, ("False", "AdoptedKept"))
-    nights(house, 1)  # it has missed a run
+    run_daily(house, 1)  # it has missed a run
     assert adopted(house) == []
 
 
@@ -209,7 +209,7 @@ def test_a_search_is_sliced_shared_and_not_repeated(monkeypatch):
         house.clock.advance(seconds)
         house.store.requests.clear()
         for each in policies:
-            house.tick(each)
+            house.reconcile(each)
         about = [key for _, key in house.store.requests if key.startswith("sites/")]
         return sum(key.endswith("/manifest") for key in about), len(about)
 
@@ -226,8 +226,8 @@ def test_a_search_is_sliced_shared_and_not_repeated(monkeypatch):
 
 def test_after_a_restart_backups_with_an_object_are_not_read():
     house = rebuilt(keepLast=9)
-    nights(house, 3)
-    house.context.surveys = type(house.context.surveys)()
+    run_daily(house, 3)
+    house.context.owner_cache = type(house.context.owner_cache)()
     house.runs = PolicyReconciler(house.context, lambda: house.clock.now().timestamp())
     house.store.requests.clear()
     house.settle()
@@ -262,7 +262,7 @@ def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
 def test_a_round_tries_only_some_unreadable_backups_again(monkeypatch):
     house, survey = rebuilt(), owners.OwnerScan(lambda name: name)
     for days in range(-10, 0):
-        seal_body(house.store, key_at(START + days * DAY), b"unreadable")
+        commit_record_body(house.store, key_at(START + days * DAY), b"unreadable")
     survey.advance(house.context.open_bank().bank, lambda _: False, START)
     monkeypatch.setattr(owners, "MAX_SLICE_READS", 3)
     house.store.requests.clear()

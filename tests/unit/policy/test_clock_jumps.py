@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
-from cinderbank.policy.schedule import RunMemory, RunRules, decide_run, parse_schedule
+from cinderbank.policy.schedule import RunRules, ScheduleState, decide_run, parse_schedule
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume_id
 
@@ -53,6 +53,6 @@ def test_the_newest_complete_run_stays_beside_one_with_a_false_date():
 
 def test_the_status_forgets_future_runs():
     rules = RunRules(parse_schedule("@yearly", "Etc/UTC"))
-    memory = RunMemory(rules.fingerprint, START, last_run_at=FALSE_DATE, last_repeat_at=FALSE_DATE)
-    found = decide_run(rules, memory, (), START, START).memory
+    schedule_state = ScheduleState(rules.fingerprint, START, last_run_at=FALSE_DATE, last_repeat_at=FALSE_DATE)
+    found = decide_run(rules, schedule_state, (), START, START).schedule_state
     assert (found.last_run_at, found.last_repeat_at) == (START, None)

@@ -17,13 +17,13 @@ from cinderbank.policy.floor import (
 from cinderbank.policy.objective import Objective, is_in_cluster_bank
 from cinderbank.policy.restorable import RestorablePoint
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
-from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, parse_schedule
-from cinderbank.policy.volume_selection import ChildState, Floor, newest_good_backups
+from cinderbank.policy.schedule import Run, RunDecision, RunRules, ScheduleState, parse_schedule
+from cinderbank.policy.volume_selection import Floor, PolicyBackupState, newest_good_backups
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume, volume_id
 
 OBJECTIVE = Objective(1.5 * DAY, RunRules(parse_schedule("@daily", "Etc/UTC")))
-FAILED, WORKING, LOST = ChildState.FAILED, ChildState.WORKING, ChildState.LOST
+FAILED, WORKING, LOST = PolicyBackupState.FAILED, PolicyBackupState.WORKING, PolicyBackupState.LOST
 
 
 def at(days):
@@ -125,24 +125,28 @@ def test_retention_keeps_the_newest_complete_run_of_a_group():
 
 
 CATCH_UPS = {
-    "overdue since the last run": (9.5, RunMemory(last_run_at=at(9)), [], "now"),
-    "not overdue yet": (10.5, RunMemory(last_run_at=at(9)), [], at(10.5)),
-    "the last run began after that": (9.5, RunMemory(last_run_at=at(9.7)), [], None),
-    "the last run has tried": (9.5, RunMemory(last_run_at=at(9)), [child(9, FAILED)], None),
-    "a later scheduled time was idle": (9.5, RunMemory(last_run_at=at(8), judged_until=at(9)), [child(8)], "now"),
-    "an earlier backup is running": (9.5, RunMemory(last_run_at=at(9)), [child(8, WORKING)], None),
-    "a run is active": (9.5, RunMemory(last_run_at=at(9), run=Run(at(9))), [], None),
-    "overdue before the installation": (4, RunMemory(), [], None),
+    "overdue since the last run": (9.5, ScheduleState(last_run_at=at(9)), [], "now"),
+    "not overdue yet": (10.5, ScheduleState(last_run_at=at(9)), [], at(10.5)),
+    "the last run began after that": (9.5, ScheduleState(last_run_at=at(9.7)), [], None),
+    "the last run has tried": (9.5, ScheduleState(last_run_at=at(9)), [child(9, FAILED)], None),
+    "a later scheduled time was idle": (9.5, ScheduleState(last_run_at=at(8), judged_until=at(9)), [child(8)], "now"),
+    "an earlier backup is running": (9.5, ScheduleState(last_run_at=at(9)), [child(8, WORKING)], None),
+    "a run is active": (9.5, ScheduleState(last_run_at=at(9), run=Run(at(9))), [], None),
+    "overdue before the installation": (4, ScheduleState(), [], None),
 }
 
 
-@pytest.mark.parametrize(("overdue", "memory", "children", "expected"), CATCH_UPS.values(), ids=CATCH_UPS)
-def test_when_a_run_starts_outside_the_schedule(overdue, memory, children, expected):
+@pytest.mark.parametrize(("overdue", "schedule_state", "children", "expected"), CATCH_UPS.values(), ids=CATCH_UPS)
+def test_when_a_run_starts_outside_the_schedule(overdue, schedule_state, children, expected):
     floor = Floor(overdue_at={volume_id(1): at(overdue)})
-    before = RunDecision(memory, False, 0, at(11))
+    before = RunDecision(schedule_state, False, 0, at(11))
     decision, due_at = with_due_catch_up(before, floor, [volume_id(1)], children, at(5), at(10))
     if expected == "now":
-        assert decision.began and decision.memory.run == Run(at(10)) and decision.memory.last_run_at == at(10)
+        assert (
+            decision.began
+            and decision.schedule_state.run == Run(at(10))
+            and decision.schedule_state.last_run_at == at(10)
+        )
     else:
         assert (decision, due_at) == (before, expected)
 

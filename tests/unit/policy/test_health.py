@@ -14,13 +14,13 @@ from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.policy.children import child, volume, volume_id
-from tests.unit.policy.failing_runs import later, nights, running
+from tests.unit.policy.failing_runs import days, later, running
 
 
 @pytest.fixture
 def house():
     found = PolicyOperator(rpo="26h")
-    nights(found, 1)
+    days(found, 1)
     assert found.condition("RPOMet")[0] == found.condition("Ready")[0] == "True"
     return found
 
@@ -37,7 +37,7 @@ def test_a_status_of_another_release_stops_nothing(house, old):
     assert len(running(house)) == 3
 
 
-def test_an_unexpected_error_is_shown_until_a_tick_succeeds(house):
+def test_an_unexpected_error_is_shown_until_a_reconciliation_succeeds(house):
     house.clouds.error = KeyError("s3cret")
     for hours, met in ((1, "Unknown"), (26, "False")):
         with pytest.raises(KeyError):
@@ -103,7 +103,7 @@ def test_plain_backups_count_only_while_the_bank_reads_them():
         metadata = {"namespace": "team", "name": "main", "uid": "u", "generation": generation}
         woken = house.inventory.see({"kind": "BackupBank", "metadata": metadata}).wakes
         assert "nightly" in [each.name for each in woken]
-        house.tick()
+        house.reconcile()
         told.append(house.condition("RPOMet"))
     assert [status for status, _ in told] == ["True", "False", "True"] and told[1][1] == "BankPlainBackup"
 
@@ -113,7 +113,7 @@ def test_many_backups_are_confirmed_in_parts_and_once():
     house.clouds.found = [volume(n) for n in range(MAX_BANK_LOOKUPS + 5)]
     for number in range(MAX_BANK_LOOKUPS + 5):
         house.put_child(number, house.clock.now(), "G")
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("Unknown", "NotConfirmed")
     later(house, 400)
     assert (house.condition("RPOMet")[0], len(house.asked)) == ("True", MAX_BANK_LOOKUPS + 5)

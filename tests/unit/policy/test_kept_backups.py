@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from cinderbank.policy.volume_selection import ChildState
+from cinderbank.policy.volume_selection import PolicyBackupState
 from tests.fixtures.releases import ROOT, unpack
 from tests.golden.eventful_histories import EventfulHistory, letters, policy_verdicts, prune_verdicts
 from tests.sweeps import sample_and_all
@@ -40,7 +40,10 @@ def is_after_misdated_failure(history, verdicts, name):
         return history.lineages.get(child.volume_id, child.volume_id)
 
     own = [each.child for each in verdicts.values() if lineage(each.child) == lineage(verdicts[name].child)]
-    return any(each.state in (ChildState.FAILED, ChildState.LOST) and each.name in history.misdated for each in own)
+    return any(
+        each.state in (PolicyBackupState.FAILED, PolicyBackupState.LOST) and each.name in history.misdated
+        for each in own
+    )
 
 
 @pytest.mark.parametrize("count", sample_and_all(60, 200))

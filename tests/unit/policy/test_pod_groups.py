@@ -15,7 +15,7 @@ from cinderbank.lineage import POD_GROUP_TAG, RUN_NUMBER_TAG, RUN_SIZE_TAG, RUN_
 from cinderbank.policy.consistency_groups import recovery_points
 from cinderbank.policy.pod_groups import decide_pod_groups, volumes_by_group
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups, evaluate_retention
-from cinderbank.policy.volume_selection import ChildState, RetryAttempt, VolumeIdentity, child_name, run_label
+from cinderbank.policy.volume_selection import PolicyBackupState, RetryAttempt, VolumeIdentity, child_name, run_label
 from tests.fakes.kube import FakeKube
 from tests.tables import for_each_row
 from tests.unit.policy.children import child, volume_id
@@ -30,10 +30,10 @@ def run_of(day, pvcs, *, inherited=False, failed="", grouped=True, volume="{}"):
     group = PodGroup.of([PVCS[each] for each in pvcs], is_inherited=inherited) if grouped else None
     return [
         replace(
-            child(day, ChildState.FAILED if name in failed else ChildState.GOOD),
+            child(day, PolicyBackupState.FAILED if name in failed else PolicyBackupState.GOOD),
             name=f"{name}{day}",
             volume_id=volume.format(name),
-            identity=VolumeIdentity("", claim=PVCS[name]),
+            identity=VolumeIdentity("", pvc=PVCS[name]),
             pod_group=group,
         )
         for name in pvcs
@@ -106,7 +106,7 @@ def kept_of(backups, rules=LAST_ONE):
     lineages = {each.volume_id: each.volume_id for each in backups}
     needed = backups_in_kept_groups(rules, backups, UTC, lineages)
     verdicts = evaluate_retention(rules, backups, UTC, 0, needed, lineages)
-    return {each.child.name for each in verdicts if each.kept and each.child.state is ChildState.GOOD}
+    return {each.child.name for each in verdicts if each.kept and each.child.state is PolicyBackupState.GOOD}
 
 
 def test_a_pod_counts_and_is_kept_by_its_complete_runs():
@@ -164,7 +164,7 @@ def pruned_to(backups, rules):
         tags = {RUN_TAG: run, RUN_NUMBER_TAG: run[4:8], RUN_SIZE_TAG: "3"}
         tags |= {POD_GROUP_TAG: each.pod_group.to_tag()} if each.pod_group else {}
         name = child_name("nightly", volume_id(1), each.run_at)
-        if each.state is ChildState.GOOD:
+        if each.state is PolicyBackupState.GOOD:
             point = Backup(
                 key=PointKey("site", each.name, each.volume_id), at=each.point_at, backup_name=name, tags=tags
             )

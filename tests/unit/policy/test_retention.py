@@ -14,13 +14,13 @@ from cinderbank.policy.retention import (
     RetentionVerdict,
     evaluate_retention,
 )
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 from tests.unit.policy.children import DAY, child, made_at
 
 UTC = ZoneInfo("Etc/UTC")
-GOOD, FAILED = ChildState.GOOD, ChildState.FAILED
-LOST = ChildState.LOST
-WORKING, LEAVING = ChildState.WORKING, ChildState.LEAVING
+GOOD, FAILED = PolicyBackupState.GOOD, PolicyBackupState.FAILED
+LOST = PolicyBackupState.LOST
+WORKING, LEAVING = PolicyBackupState.WORKING, PolicyBackupState.LEAVING
 
 
 def told(verdicts: tuple[RetentionVerdict, ...]) -> dict[float, str]:
@@ -136,7 +136,7 @@ def test_a_run_deletes_only_so_many() -> None:
     assert not [v for v in evaluate_retention(retention, children, UTC, deleted_in_run=4) if not v.kept]
 
 
-def test_failures_take_no_room_from_copies() -> None:
+def test_failures_take_no_space_from_copies() -> None:
     children = [child(n) for n in range(6)] + [child(n, FAILED) for n in range(10, 14)] + [child(20)]
     retention = RetentionRules(keep={RetentionReason.LAST: 1}, failed_last=0, max_deletes_per_run=5)
     going = [v.child for v in evaluate_retention(retention, children, UTC) if not v.kept]
@@ -160,7 +160,9 @@ children_lists = st.lists(
     st.builds(
         child,
         st.integers(0, 3000).map(lambda n: n / 24),
-        st.sampled_from([state for state in ChildState if state is not ChildState.DIFFERENT]),  # of drills only
+        st.sampled_from(
+            [state for state in PolicyBackupState if state is not PolicyBackupState.DIFFERENT]
+        ),  # of drills only
         of=st.integers(1, 3),
         hold=st.booleans(),
     ),
@@ -176,13 +178,13 @@ retentions = st.builds(
 )
 
 
-def good_of(children: list[Child], volume_id: str) -> list[Child]:
+def good_of(children: list[PolicyBackup], volume_id: str) -> list[PolicyBackup]:
     found = [c for c in children if c.state is GOOD and c.volume_id == volume_id]
     return sorted(found, key=lambda c: (c.point_at, c.name))
 
 
 @given(retentions, children_lists, st.sampled_from(["Etc/UTC", "America/New_York"]))
-def test_invariants(retention: RetentionRules, children: list[Child], zone: str) -> None:
+def test_invariants(retention: RetentionRules, children: list[PolicyBackup], zone: str) -> None:
     verdicts = evaluate_retention(retention, children, ZoneInfo(zone))
     going = [v.child for v in verdicts if not v.kept]
     left = [c for c in children if c not in going]
@@ -206,7 +208,9 @@ def test_invariants(retention: RetentionRules, children: list[Child], zone: str)
 
 
 @given(retentions, children_lists)
-def test_judging_again_after_it_was_done_finds_nothing_more(retention: RetentionRules, children: list[Child]) -> None:
+def test_judging_again_after_it_was_done_finds_nothing_more(
+    retention: RetentionRules, children: list[PolicyBackup]
+) -> None:
     unlimited = RetentionRules(
         keep=retention.keep, min_good=retention.min_good, failed_last=retention.failed_last, max_deletes_per_run=1000
     )

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.policy.rollbacks import MAX_WAIT, Rollbacks, with_run_after_rollback
-from cinderbank.policy.schedule import Run, RunDecision, RunMemory
-from cinderbank.policy.volume_selection import ChildState
+from cinderbank.policy.schedule import Run, RunDecision, ScheduleState
+from cinderbank.policy.volume_selection import PolicyBackupState
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume_id
 
@@ -18,9 +18,9 @@ DONE = Rollbacks({volume_id(1): START})
 
 def decide(rollbacks=DONE, children=(), selected=(1, 2), now=NOW, last_run_at=START - DAY):
     """Return the run that begins, or when one will."""
-    idle = RunDecision(RunMemory(last_run_at=last_run_at), False, 0, START + DAY)
+    idle = RunDecision(ScheduleState(last_run_at=last_run_at), False, 0, START + DAY)
     decision, due_at = with_run_after_rollback(idle, rollbacks, [*map(volume_id, selected)], children, now)
-    return decision.memory.run or due_at
+    return decision.schedule_state.run or due_at
 
 
 SKIPPED_WHILE_BUSY = replace(child(-1), ended_at=START + 30 * SECOND)
@@ -29,15 +29,15 @@ CASES = {
     "an undo, whose volume has older backups": ({"children": [child(-1)]}, Run(NOW)),
     "in the same second": ({"now": START}, START + SECOND),
     "of a PVC of another policy": ({"selected": [2]}, None),
-    "the volume has had a backup since, also a failed one": ({"children": [child(0, ChildState.FAILED)]}, None),
+    "the volume has had a backup since, also a failed one": ({"children": [child(0, PolicyBackupState.FAILED)]}, None),
     "the backup of the last run was refused": ({"last_run_at": START + SECOND}, None),
     "the rest of the set is running": ({"rollbacks": replace(DONE, is_any_running=True)}, START + MAX_WAIT),
-    "another volume is busy": ({"children": [child(-1, ChildState.WORKING, of=2)]}, START + MAX_WAIT),
+    "another volume is busy": ({"children": [child(-1, PolicyBackupState.WORKING, of=2)]}, START + MAX_WAIT),
     "another volume is stuck": (
-        {"children": [child(-1, ChildState.WORKING, of=2)], "now": START + MAX_WAIT},
+        {"children": [child(-1, PolicyBackupState.WORKING, of=2)], "now": START + MAX_WAIT},
         Run(START + MAX_WAIT),
     ),
-    "the volume itself is busy": ({"children": [child(-1, ChildState.WORKING)], "now": START + DAY}, None),
+    "the volume itself is busy": ({"children": [child(-1, PolicyBackupState.WORKING)], "now": START + DAY}, None),
     "a run has skipped the busy volume": ({"children": [SKIPPED_WHILE_BUSY], "last_run_at": START + SECOND}, Run(NOW)),
 }
 

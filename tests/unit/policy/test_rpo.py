@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from cinderbank.policy.rpo import evaluate_rpo
-from cinderbank.policy.volume_selection import ChildState, newest_good_backups
+from cinderbank.policy.volume_selection import PolicyBackupState, newest_good_backups
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume
 
@@ -12,30 +12,30 @@ YOUNG = volume(3, created_at=START + 9 * DAY)
 NOW = START + 10 * DAY
 
 
-def test_met_and_when_it_turns() -> None:
+def test_met_and_when_it_will_be_missed() -> None:
     newest = newest_good_backups([child(9), child(8), child(9.5, of=2)])
     found = evaluate_rpo(DAY, [FIRST, SECOND], newest, NOW, START)
     assert found is not None
     assert (found.met, found.late, found.worst) == (True, 0, FIRST)
-    assert found.turns_at == START + 10 * DAY
+    assert found.next_late_at == START + 10 * DAY
     later = evaluate_rpo(DAY, [FIRST, SECOND], newest, NOW + timedelta(seconds=1), START)
     assert later is not None
     assert (later.met, later.late, later.worst_point_at) == (False, 1, START + 9 * DAY)
-    assert later.turns_at == START + 10.5 * DAY
+    assert later.next_late_at == START + 10.5 * DAY
 
 
 def test_only_good_copies_count() -> None:
-    newest = newest_good_backups([child(1), child(9, ChildState.FAILED), child(9.9, ChildState.WORKING)])
+    newest = newest_good_backups([child(1), child(9, PolicyBackupState.FAILED), child(9.9, PolicyBackupState.WORKING)])
     found = evaluate_rpo(DAY, [FIRST], newest, NOW, START)
     assert found is not None and not found.met
     assert found.worst_point_at == START + DAY
-    assert found.turns_at is None
+    assert found.next_late_at is None
 
 
 def test_a_new_volume_is_not_late_at_once() -> None:
     found = evaluate_rpo(2 * DAY, [YOUNG], {}, NOW, START)
     assert found is not None and found.met
-    assert found.turns_at == START + 11 * DAY
+    assert found.next_late_at == START + 11 * DAY
     found = evaluate_rpo(2 * DAY, [volume(4)], {}, NOW, NOW - DAY)
     assert found is not None and found.met, "nor is a new policy"
 

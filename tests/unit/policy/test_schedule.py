@@ -163,11 +163,11 @@ def test_an_unknown_zone_says_so(zone: str) -> None:
 
 
 def test_jitter_is_stable_and_spread() -> None:
-    most = timedelta(minutes=10)
-    found = [jitter_of(f"uid-{number}", most) for number in range(1000)]
-    assert found == [jitter_of(f"uid-{number}", most) for number in range(1000)]
+    maximum = timedelta(minutes=10)
+    found = [jitter_of(f"uid-{number}", maximum) for number in range(1000)]
+    assert found == [jitter_of(f"uid-{number}", maximum) for number in range(1000)]
     assert timedelta() <= min(found) < timedelta(seconds=20)
-    assert most - timedelta(seconds=20) < max(found) < most
+    assert maximum - timedelta(seconds=20) < max(found) < maximum
     assert jitter_of("uid", timedelta()) == timedelta()
 
 

@@ -13,7 +13,7 @@ from cinderbank.kube.watch import Resync
 from cinderbank.policy.volume_selection import Floor
 from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import volume_id
-from tests.unit.policy.failing_runs import HOOKED, nights, running
+from tests.unit.policy.failing_runs import HOOKED, days, running
 
 with_and_without_hooks = pytest.mark.parametrize("spec", [{}, {"template": HOOKED}])
 
@@ -41,9 +41,9 @@ def set_floor(monkeypatch, floor):
 @with_and_without_hooks
 def test_a_late_run_replaces_an_overdue_repeat(spec):
     house = PolicyOperator(**spec)
-    nights(house, 1, {2})
+    days(house, 1, {2})
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
-    house.tick()
+    house.reconcile()
     assert running(house).keys() == {1, 2, 3}
     assert not reconcile_before_the_watch_reports(house)
     assert "BackupsRepeated" not in house.said
@@ -52,13 +52,13 @@ def test_a_late_run_replaces_an_overdue_repeat(spec):
 @pytest.mark.parametrize(("failing", "due_in_seconds"), [((), 24 * HOUR), ({2}, HOUR)], ids=["run", "repeat"])
 def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds):
     house = PolicyOperator(template=HOOKED)
-    nights(house, 1, failing)
+    days(house, 1, failing)
     house.kube.failing["create"] = Unavailable("down")
     house.clock.advance(due_in_seconds)
-    house.tick()
+    house.reconcile()
     house.kube.failing.clear()
     house.clock.advance(24 * HOUR + 1800)
-    house.tick()
+    house.reconcile()
     assert running(house).keys() == {1, 2, 3}
     assert not reconcile_before_the_watch_reports(house)
     assert "VolumesLeftOut" in house.said
@@ -68,7 +68,7 @@ def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds)
 def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
     house = PolicyOperator(**spec)
     house.clock.advance(24 * HOUR)
-    house.tick()
+    house.reconcile()
     house.change(trigger="now")
     assert not reconcile_before_the_watch_reports(house)
     assert "VolumesLeftOut" in house.said
@@ -76,10 +76,10 @@ def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
 
 def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_its_time(monkeypatch):
     house = PolicyOperator()
-    nights(house, 1)
+    days(house, 1)
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
     set_floor(monkeypatch, Floor(overdue_at={volume_id(2): house.clock.now() - timedelta(minutes=10)}))
-    house.tick()
+    house.reconcile()
     assert running(house).keys() == {1, 2, 3}
     assert not reconcile_before_the_watch_reports(house)
     assert "VolumesLeftOut" not in house.said
@@ -88,7 +88,7 @@ def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_
 def test_the_periodic_list_finds_a_deletion_although_the_creation_was_never_reported():
     house = PolicyOperator()
     house.clock.advance(24 * HOUR)
-    house.tick()
+    house.reconcile()
     deleted, *others = house.children()
     del house.kube.objects[f"{BACKUPS}/{deleted['metadata']['name']}"]
     listed = {VOLUME_BACKUP: others, house.policy()["kind"]: [house.policy()]}

@@ -58,15 +58,15 @@ some_volumes = st.frozensets(st.integers(0, 30))
 
 @given(some_volumes, some_volumes, st.integers(1, 20), st.integers(0, 10))
 def test_what_is_backed_up_already_is_never_given_up_for_what_is_new(
-    there: frozenset[int], appearing: frozenset[int], most: int, runs: int
+    there: frozenset[int], appearing: frozenset[int], maximum: int, runs: int
 ) -> None:
-    """Volumes come, run after run; `most` of them are backed up, and these stay the same ones."""
+    """Volumes come, run after run; `maximum` of them are backed up, and these stay the same ones."""
     known: set[VolumeId] = set()
     before: tuple[VolumeId, ...] = ()
     for run in range(runs + 1):
         volumes = [volume(n) for n in sorted(there | (appearing if run else frozenset()))]
-        chosen = limit_volumes(volumes, most, known)
-        assert len(chosen) == min(most, len(volumes))
+        chosen = limit_volumes(volumes, maximum, known)
+        assert len(chosen) == min(maximum, len(volumes))
         assert set(before) <= set(chosen) <= {each.id for each in volumes}
         assert list(chosen) == sorted(chosen)
         known.update(chosen)

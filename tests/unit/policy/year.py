@@ -14,15 +14,15 @@ from cinderbank.policy.retention import RetentionReason, RetentionRules, evaluat
 from cinderbank.policy.schedule import (
     MAX_MISSED_RUNS,
     Run,
-    RunMemory,
     RunRules,
+    ScheduleState,
     decide_run,
     jitter_of,
     parse_schedule,
     plan_run,
     with_run_ended,
 )
-from cinderbank.policy.volume_selection import Child, ChildState, child_name
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState, child_name
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.zones import YEAR, jumps
 
@@ -38,9 +38,9 @@ class Year:
     zone: str
     days: int = 365
     now: datetime = YEAR
-    memory: RunMemory = field(default_factory=RunMemory)
-    children: dict[str, Child] = field(default_factory=dict)
-    ends: dict[str, tuple[datetime, ChildState]] = field(default_factory=dict)
+    schedule_state: ScheduleState = field(default_factory=ScheduleState)
+    children: dict[str, PolicyBackup] = field(default_factory=dict)
+    ends: dict[str, tuple[datetime, PolicyBackupState]] = field(default_factory=dict)
     runs: list[datetime] = field(default_factory=list)
     missed: int = 0
     ever_made: set[str] = field(default_factory=set)
@@ -82,7 +82,7 @@ class Year:
     def play(self) -> Year:
         end = self.now + timedelta(days=self.days)
         while self.now < end:
-            next_at = self.tick()
+            next_at = self.reconcile()
             waits = [next_at - self.now, timedelta(minutes=self.chance.randint(1, 600))]
             if self.chance.random() < 0.02:  # nobody is there for hours or days
                 waits = [timedelta(hours=self.chance.randint(1, 100))]
@@ -90,30 +90,32 @@ class Year:
         self.check_schedule()
         return self
 
-    def tick(self) -> datetime:
+    def reconcile(self) -> datetime:
         self._time_passes()
         children = list(self.children.values())
         volumes = self._selected()
-        judged = decide_run(self.rules, self.memory, children, self.created_at, self.now, selected=bool(volumes))
+        judged = decide_run(
+            self.rules, self.schedule_state, children, self.created_at, self.now, selected=bool(volumes)
+        )
         if self.chance.random() < 0.05:
             return self.now  # killed before the status was written: as if it had never looked
-        if self.memory.run is not None and judged.memory.run is None:
+        if self.schedule_state.run is not None and judged.schedule_state.run is None:
             assert not volumes
-            self.runs.remove(self.memory.run.at)  # it has created nothing and counts as missed
-        self.memory = judged.memory
+            self.runs.remove(self.schedule_state.run.at)  # it has created nothing and counts as missed
+        self.schedule_state = judged.schedule_state
         self.missed += judged.missed
         if judged.began:
             assert volumes
-            assert self.memory.run is not None
-            assert self.memory.run.at + self.rules.jitter <= self.now
+            assert self.schedule_state.run is not None
+            assert self.schedule_state.run.at + self.rules.jitter <= self.now
             if self.rules.starting_deadline is not None:
-                late = self.now - self.memory.run.at - self.rules.jitter
+                late = self.now - self.schedule_state.run.at - self.rules.jitter
                 assert late <= self.rules.starting_deadline
-            self.runs.append(self.memory.run.at)
-        if self.memory.run is not None:
+            self.runs.append(self.schedule_state.run.at)
+        if self.schedule_state.run is not None:
             if self.chance.random() < 0.05:
                 return self.now  # killed after it was written and before anything was made
-            self._make(self.memory.run, volumes)
+            self._make(self.schedule_state.run, volumes)
             return self.now
         if self.changed or judged.began:
             self._prune()
@@ -129,23 +131,23 @@ class Year:
         for volume in plan.create[:BATCH]:
             self._create(volume, run.at)
         if len(plan.create) <= BATCH:
-            self.memory = with_run_ended(self.memory)
+            self.schedule_state = with_run_ended(self.schedule_state)
 
     def _create(self, volume: VolumeId, at: datetime) -> None:
         name = child_name("nightly", volume, at)
         assert name not in self.ever_made, "made twice"
         self.ever_made.add(name)
         hold = self.chance.random() < 0.02
-        self.children[name] = Child(
+        self.children[name] = PolicyBackup(
             name=name,
             uid=name,
             volume_id=volume,
             run_at=at,
-            state=ChildState.WORKING,
+            state=PolicyBackupState.WORKING,
             point_at=max(at, self.now),
             hold=hold,
         )
-        state = ChildState.GOOD if self.chance.random() < 0.8 else ChildState.FAILED
+        state = PolicyBackupState.GOOD if self.chance.random() < 0.8 else PolicyBackupState.FAILED
         self.ends[name] = (self.now + timedelta(minutes=self.chance.randint(1, 500)), state)
 
     def _time_passes(self) -> None:
@@ -153,7 +155,7 @@ class Year:
             if at <= self.now:
                 self._becomes(name, state)
 
-    def _becomes(self, name: str, state: ChildState) -> None:
+    def _becomes(self, name: str, state: PolicyBackupState) -> None:
         self.ends.pop(name, None)
         self.children[name] = replace(self.children[name], state=state)
         self.changed = True
@@ -161,34 +163,38 @@ class Year:
     def _prune(self) -> None:
         self.changed = False
         before = list(self.children.values())
-        verdicts = evaluate_retention(self.retention, before, self.rules.timetable.zone, self.memory.deleted_in_run)
+        verdicts = evaluate_retention(
+            self.retention, before, self.rules.timetable.zone, self.schedule_state.deleted_in_run
+        )
         going = [v.child for v in verdicts if not v.kept]
         for child in going:
-            assert not child.hold and child.state in (ChildState.GOOD, ChildState.FAILED)
+            assert not child.hold and child.state in (PolicyBackupState.GOOD, PolicyBackupState.FAILED)
             del self.children[child.name]
         self.deleted += len(going)
-        self.memory = replace(self.memory, deleted_in_run=self.memory.deleted_in_run + len(going))
+        self.schedule_state = replace(
+            self.schedule_state, deleted_in_run=self.schedule_state.deleted_in_run + len(going)
+        )
         if self.retention.max_deletes_per_run is not None:
-            assert self.memory.deleted_in_run <= self.retention.max_deletes_per_run
+            assert self.schedule_state.deleted_in_run <= self.retention.max_deletes_per_run
         for volume in VOLUMES:
             self._check_copies([c for c in before if c.volume_id == volume], going)
 
-    def _check_copies(self, before: list[Child], going: list[Child]) -> None:
-        good = sorted((c for c in before if c.state is ChildState.GOOD), key=lambda c: (c.point_at, c.name))
+    def _check_copies(self, before: list[PolicyBackup], going: list[PolicyBackup]) -> None:
+        good = sorted((c for c in before if c.state is PolicyBackupState.GOOD), key=lambda c: (c.point_at, c.name))
         left = [c for c in good if c not in going]
         assert len(left) >= min(self.retention.min_good, len(good))
         assert left[-1:] == good[-1:]
         assert set(left) >= set(good[-self.retention.keep.get(RetentionReason.LAST, 0) or len(good) :])
-        failed = [c for c in before if c.state is ChildState.FAILED]
+        failed = [c for c in before if c.state is PolicyBackupState.FAILED]
         if good and failed and max(c.point_at for c in failed) > good[-1].point_at:
             assert left == good, "something went after a failure"
 
     def check_schedule(self) -> None:
         """Every time of the schedule up to the last judgement ran or was told as missed."""
-        until = self.memory.judged_until
+        until = self.schedule_state.judged_until
         assert until is not None
         times = list(takewhile(lambda at: at <= until, self.rules.timetable.times_after(self.created_at)))
         assert len(set(self.runs)) == len(self.runs)
         assert set(self.runs) <= set(times)
-        assert self.missed == self.memory.missed < MAX_MISSED_RUNS * 10
+        assert self.missed == self.schedule_state.missed < MAX_MISSED_RUNS * 10
         assert len(self.runs) + self.missed == len(times)

@@ -19,9 +19,9 @@ from tests.builders import (
     found_backup,
     identity,
     intent,
-    restore_memory,
     restore_observed,
     restore_request,
+    restore_state,
     seen,
     snapshot,
     volume,
@@ -30,7 +30,7 @@ from tests.fakes.clock import START
 from tests.tables import for_each_row
 
 OFFERED = PlacementOptions((), None)
-PLACEMENT = replace(restore_memory().placement, availability_zone="nova")
+PLACEMENT = replace(restore_state().placement, availability_zone="nova")
 OF_LINEAGE = {lineage.RESTORED_FROM: "parent", lineage.ORIGIN: "origin"}
 YESTERDAY = START - timedelta(days=1)
 
@@ -122,7 +122,7 @@ def test_the_plan_of_a_full_restore_says_why(situation, cause):
     assert cause in warning.message
 
 
-def restoring(*intents, memory=None, request=None, snapshot_is=None, **observed):
+def restoring(*intents, state=None, request=None, snapshot_is=None, **observed):
     """A restore through Ceph that was planned with a snapshot."""
     if snapshot_is:
         intents = (*intents, seen(DELTA_SNAPSHOT))
@@ -130,7 +130,7 @@ def restoring(*intents, memory=None, request=None, snapshot_is=None, **observed)
     planned = {"transport": Transport.CEPH, "delta_from": "source", "delta_uses_snapshot": True}
     return restore_observed(
         request=restore_request(delta=True, **(request or {})),
-        memory=restore_memory(*intents, **{**planned, **(memory or {})}),
+        state=restore_state(*intents, **{**planned, **(state or {})}),
         ceph=(CephAccess("main", "", "client.write", "key", ("volumes",)),),
         **observed,
     )
@@ -170,32 +170,32 @@ JUST_DELETED = intent("delete-snapshot", at=START, resource_id="snap")
         "the volume is created from it": (restoring(snapshot_is="available"), "CloneSnapshot"),
         "and is then written": (restoring(snapshot_is="available", volumes=new()), "StartTransfer"),
         "the snapshot stays meanwhile": (with_job(JobRunning(None, moved_at=START)), "Wait"),
-        "a status of 0.5.0 means a direct clone": (restoring(memory=DIRECT), "CloneVolume"),
-        "which is written as before": (restoring(memory=DIRECT, volumes=clone()), "StartTransfer"),
+        "a status of 0.5.0 means a direct clone": (restoring(state=DIRECT), "CloneVolume"),
+        "which is written as before": (restoring(state=DIRECT, volumes=clone()), "StartTransfer"),
         "a failed snapshot": (restoring(snapshot_is="error"), "GiveUpSnapshot"),
         "a vanished snapshot": (restoring(seen(DELTA_SNAPSHOT)), "GiveUpSnapshot"),
         "a failed volume from it": (restoring(volumes=new(status="error")), "GiveUpSnapshot"),
         "no quota for snapshots": (restoring(shortage=short_of("snapshots_ssd")), "GiveUpSnapshot"),
         "no gigabytes for both": (restoring(shortage=short_of("gigabytes")), "GiveUpSnapshot"),
         "a direct clone would lack a volume too": (restoring(shortage=short_of("volumes")), "Wait"),
-        "a device needs a direct clone": (restoring(memory=DEVICE, volumes=new()), "GiveUpSnapshot"),
+        "a device needs a direct clone": (restoring(state=DEVICE, volumes=new()), "GiveUpSnapshot"),
         "so the volume is deleted": (
-            restoring(memory=DEVICE | DIRECT, snapshot_is="available", volumes=new()),
+            restoring(state=DEVICE | DIRECT, snapshot_is="available", volumes=new()),
             "DeleteVolume",
         ),
-        "and then the snapshot": (restoring(memory=DIRECT, snapshot_is="available"), "TryDeleteSnapshot"),
-        "which is not awaited": (restoring(memory=DIRECT, snapshot_is="deleting"), "CloneVolume"),
-        "even if it stays": (restoring(JUST_DELETED, memory=DIRECT, snapshot_is="available"), "CloneVolume"),
-        "Glance can use no clone": (restoring(memory={"transport": Transport.RAW}), "GiveUpDelta"),
-        "a failed direct clone": (restoring(memory=DIRECT, volumes=clone(status="error")), "GiveUpDelta"),
+        "and then the snapshot": (restoring(state=DIRECT, snapshot_is="available"), "TryDeleteSnapshot"),
+        "which is not awaited": (restoring(state=DIRECT, snapshot_is="deleting"), "CloneVolume"),
+        "even if it stays": (restoring(JUST_DELETED, state=DIRECT, snapshot_is="available"), "CloneVolume"),
+        "Glance can use no clone": (restoring(state={"transport": Transport.RAW}), "GiveUpDelta"),
+        "a failed direct clone": (restoring(state=DIRECT, volumes=clone(status="error")), "GiveUpDelta"),
         "a retyped source": (restoring(volumes=new(volume_type="hdd")), "GiveUpDelta"),
         "a job that refuses the parent": (with_job(JobFailed(DELTA_NOT_USED, "not thin", False)), "GiveUpDelta"),
         "a stuck job is retried": (with_job(JobFailed("NoProgress", "", True)), "ForgetTransfer"),
         "up to the limit": (with_job(JobFailed("NoProgress", "", True), retry_limit=0), "GiveUpDelta"),
         "an outage is no cause": (with_job(JobFailed("BankUnavailable", "", True), retry_limit=0), "ForgetTransfer"),
-        "a full restore deletes the clone": (restoring(memory=FULL, volumes=clone()), "DeleteVolume"),
-        "after its job": (restoring(memory=FULL, volumes=new(), transfer=JobRunning(None, START)), "CancelTransfer"),
-        "and creates an empty volume": (restoring(memory=FULL), "CreateVolume"),
+        "a full restore deletes the clone": (restoring(state=FULL, volumes=clone()), "DeleteVolume"),
+        "after its job": (restoring(state=FULL, volumes=new(), transfer=JobRunning(None, START)), "CancelTransfer"),
+        "and creates an empty volume": (restoring(state=FULL), "CreateVolume"),
     }
 )
 def test_the_next_step(observed, step):
@@ -203,8 +203,8 @@ def test_the_next_step(observed, step):
 
 
 def ended(*intents, phase=Phase.COMPLETED, final=True, snapshot_is="available", **changes):
-    memory = {"outcome": RunOutcome(phase, "", "", LONG_AGO, final), "created_volume_id": "new"}
-    return restoring(*intents, seen("unpin"), memory=memory, snapshot_is=snapshot_is, **changes)
+    state = {"outcome": RunOutcome(phase, "", "", LONG_AGO, final), "created_volume_id": "new"}
+    return restoring(*intents, seen("unpin"), state=state, snapshot_is=snapshot_is, **changes)
 
 
 CANCELED = {"phase": Phase.CANCELED, "final": False}

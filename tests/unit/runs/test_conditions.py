@@ -5,19 +5,19 @@ from typing import Any
 import pytest
 
 from cinderbank.backup.reconcile import BACKUP, backup_conditions
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.facts import Condition
 from cinderbank.restore.reconcile import RESTORE, restore_conditions
 from cinderbank.runs.conditions import ConditionInputs, phase_of
-from cinderbank.runs.state import Memory, Phase, RecordedError, RunOutcome, TempResource
+from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunState, TempResource
 from tests.builders import (
     LONG_AGO,
     backup_request,
     intent,
-    memory,
-    restore_memory,
     restore_request,
+    restore_state,
     snapshotted,
+    state,
     temporary_volume,
 )
 from tests.fakes.clock import START
@@ -34,9 +34,9 @@ def outcome(phase: Phase, *, final: bool) -> RunOutcome:
     return RunOutcome(phase, "SomeReason", "some message", LONG_AGO, final)
 
 
-def situation(mem: Memory, **changes: Any) -> ConditionInputs:
+def situation(mem: RunState, **changes: Any) -> ConditionInputs:
     known: dict[str, Any] = {
-        "memory": mem,
+        "state": mem,
         "deleting": False,
         "working_reason": "Imaging",
         "working_message": "image x is saving",
@@ -52,35 +52,35 @@ def kstatus(conditions: tuple[Condition, ...]) -> str:
 
 
 ROWS: list[tuple[str, ConditionInputs, str]] = [
-    ("new", situation(BackupMemory()), "InProgress"),
+    ("new", situation(BackupState()), "InProgress"),
     ("under way", situation(snapshotted()), "InProgress"),
-    ("outage", situation(memory(failures=9, last_error=OUTAGE)), "InProgress"),
-    ("outage is over", situation(memory(last_error=REFUSED)), "InProgress"),
-    ("no rights", situation(memory(failures=1, last_error=REFUSED)), "Failed"),
-    ("wrong password", situation(memory(failures=1, last_error=LOCKED_OUT)), "Failed"),
-    ("our bug", situation(memory(failures=1, last_error=BUG)), "Failed"),
-    ("cleaning up", situation(memory(outcome=outcome(Phase.COMPLETED, final=False))), "InProgress"),
+    ("outage", situation(state(failures=9, last_error=OUTAGE)), "InProgress"),
+    ("outage is over", situation(state(last_error=REFUSED)), "InProgress"),
+    ("no rights", situation(state(failures=1, last_error=REFUSED)), "Failed"),
+    ("wrong password", situation(state(failures=1, last_error=LOCKED_OUT)), "Failed"),
+    ("our bug", situation(state(failures=1, last_error=BUG)), "Failed"),
+    ("cleaning up", situation(state(outcome=outcome(Phase.COMPLETED, final=False))), "InProgress"),
     (
         "cleaning up fails",
-        situation(memory(outcome=outcome(Phase.COMPLETED, final=False), failures=3, last_error=OUTAGE)),
+        situation(state(outcome=outcome(Phase.COMPLETED, final=False), failures=3, last_error=OUTAGE)),
         "Current",
     ),
     (
         "a delete is repeated",
-        situation(memory(intent("delete-image", tries=3), outcome=outcome(Phase.COMPLETED, final=False))),
+        situation(state(intent("delete-image", tries=3), outcome=outcome(Phase.COMPLETED, final=False))),
         "Current",
     ),
-    ("completed", situation(memory(outcome=outcome(Phase.COMPLETED, final=True))), "Current"),
-    ("failing", situation(memory(outcome=outcome(Phase.FAILED, final=False))), "InProgress"),
-    ("failed", situation(memory(outcome=outcome(Phase.FAILED, final=True))), "Failed"),
-    ("canceled", situation(memory(outcome=outcome(Phase.CANCELED, final=True))), "Failed"),
-    ("deleting", situation(memory(), deleting=True), "InProgress"),
+    ("completed", situation(state(outcome=outcome(Phase.COMPLETED, final=True))), "Current"),
+    ("failing", situation(state(outcome=outcome(Phase.FAILED, final=False))), "InProgress"),
+    ("failed", situation(state(outcome=outcome(Phase.FAILED, final=True))), "Failed"),
+    ("canceled", situation(state(outcome=outcome(Phase.CANCELED, final=True))), "Failed"),
+    ("deleting", situation(state(), deleting=True), "InProgress"),
     (
         "deleting, cloud away",
-        situation(memory(failures=1, last_error=OUTAGE), deleting=True),
+        situation(state(failures=1, last_error=OUTAGE), deleting=True),
         "Failed",
     ),
-    ("held", situation(memory(), deleting=True, working_reason="Held"), "Failed"),
+    ("held", situation(state(), deleting=True, working_reason="Held"), "Failed"),
 ]  # fmt: skip
 
 
@@ -96,7 +96,7 @@ def test_kstatus(told: ConditionInputs, expected: str) -> None:
 
 def test_leftovers_are_named_by_id() -> None:
     left = TempResource("volume", temporary_volume().id, "cinderbank")
-    told = situation(memory(outcome=outcome(Phase.FAILED, final=False)), temporaries=(left,))
+    told = situation(state(outcome=outcome(Phase.FAILED, final=False)), temporaries=(left,))
     (cleaned,) = [c for c in backup_conditions(told, backup_request()) if c.type == "CleanedUp"]
     assert cleaned.status == "False" and "volume temp" in cleaned.message
 
@@ -104,8 +104,8 @@ def test_leftovers_are_named_by_id() -> None:
 @pytest.mark.parametrize(
     ("mem", "phase"),
     [
-        (Memory(), Phase.PENDING),
-        (memory(), Phase.SNAPSHOTTING),
+        (RunState(), Phase.PENDING),
+        (state(), Phase.SNAPSHOTTING),
         (snapshotted(intent("volume")), Phase.CLONING),
         (snapshotted(intent("volume"), intent("image")), Phase.IMAGING),
         (snapshotted(intent("image"), intent("transfer")), Phase.TRANSFERRING),
@@ -116,7 +116,7 @@ def test_leftovers_are_named_by_id() -> None:
         (snapshotted(outcome=outcome(Phase.FAILED, final=True)), Phase.FAILED),
     ],
 )
-def test_backup_phase(mem: Memory, phase: Phase) -> None:
+def test_backup_phase(mem: RunState, phase: Phase) -> None:
     assert phase_of(mem, False, BACKUP.phases) is phase
     assert phase_of(mem, True, BACKUP.phases) is Phase.DELETING
 
@@ -124,12 +124,12 @@ def test_backup_phase(mem: Memory, phase: Phase) -> None:
 @pytest.mark.parametrize(
     ("mem", "phase"),
     [
-        (Memory(), Phase.PENDING),
-        (restore_memory(), Phase.PENDING),
-        (restore_memory(intent("image")), Phase.TRANSFERRING),
-        (restore_memory(intent("transfer"), failures=1, last_error=NO_SLOT), Phase.QUEUED),
-        (restore_memory(intent("image"), intent("volume")), Phase.CREATING_VOLUME),
+        (RunState(), Phase.PENDING),
+        (restore_state(), Phase.PENDING),
+        (restore_state(intent("image")), Phase.TRANSFERRING),
+        (restore_state(intent("transfer"), failures=1, last_error=NO_SLOT), Phase.QUEUED),
+        (restore_state(intent("image"), intent("volume")), Phase.CREATING_VOLUME),
     ],
 )
-def test_restore_phase(mem: Memory, phase: Phase) -> None:
+def test_restore_phase(mem: RunState, phase: Phase) -> None:
     assert phase_of(mem, False, RESTORE.phases) is phase

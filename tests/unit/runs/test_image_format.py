@@ -10,7 +10,7 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import image_format as t
 from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from cinderbank.runs.state import Transport
-from tests.builders import found_backup, restore_memory, seen
+from tests.builders import found_backup, restore_state, seen
 
 AUTO, RAW, QCOW2, VDI = Transport.AUTO, Transport.RAW, Transport.QCOW2, Transport.VDI
 MIB = 1 << 20
@@ -133,10 +133,10 @@ def test_only_auto_falls_back_and_only_to_raw(asked: Transport, now: Transport |
 
 
 def test_a_fallback_forgets_tries_and_nothing_else() -> None:
-    memory = restore_memory(seen("image", tries=3), seen("volume", tries=2), transport=QCOW2)
+    state = restore_state(seen("image", tries=3), seen("volume", tries=2), transport=QCOW2)
     choice = t.raw_fallback(AUTO, QCOW2, "ConversionFailed", "it failed")
     assert choice is not None
-    after = t.with_fallback(memory, choice)
+    after = t.with_fallback(state, choice)
     assert (after.transport, after.transport_reason) == (RAW, "ConversionFailed")
     assert [(i.step, i.tries, i.seen) for i in after.intents] == [
         ("pin", 1, True),

@@ -50,7 +50,7 @@ def test_a_run_is_overtaken_only_so_often_for_the_quota_that_it_lacks(rivals, ex
     assert sort(order, "a1 a2 b3", a=0.5) == expected
 
 
-def test_waiting_for_earlier_turns_is_no_overtaking():
+def test_waiting_for_earlier_runs_is_no_overtaking():
     order = QuotaOrder()
     teams = [f"{letter}1" for letter in "bcdefghijk"]
     sort(order, " ".join([*teams, "a2"]))
@@ -59,8 +59,8 @@ def test_waiting_for_earlier_turns_is_no_overtaking():
     assert sort(order, "a2 z3", a=0.5) == "z3 a2"
 
 
-@pytest.mark.parametrize(("free", "least"), [(FreeQuota(0, 100_000), "large"), (FreeQuota(100, 0), "many")])
-def test_the_scarce_quota_decides_who_holds_the_least(free, least):
+@pytest.mark.parametrize(("free", "minimum"), [(FreeQuota(0, 100_000), "large"), (FreeQuota(100, 0), "many")])
+def test_the_scarce_quota_decides_who_holds_the_least(free, minimum):
     large = QuotaNeed(400, snapshot=Allocation.HELD, volume=Allocation.HELD)
     shares = team_shares({"large": [large], "many": [QuotaNeed(1)] * 3}, free)
-    assert min(shares, key=shares.get) == least
+    assert min(shares, key=shares.get) == minimum

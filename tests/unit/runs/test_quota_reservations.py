@@ -28,8 +28,8 @@ def volumes_left(count, project="p"):
     return QuotaRequest(project, NEW, NOW, lambda: FreeQuota(count, None))
 
 
-@pytest.mark.parametrize("standing", [NEW, MEMBER])
-def test_threads_that_read_the_same_quota_share_it(quota, standing):
+@pytest.mark.parametrize("quota_state", [NEW, MEMBER])
+def test_threads_that_read_the_same_quota_share_it(quota, quota_state):
     all_read = threading.Barrier(8)
 
     def read():
@@ -37,7 +37,7 @@ def test_threads_that_read_the_same_quota_share_it(quota, standing):
         return FreeQuota(3, None)
 
     with ThreadPoolExecutor(8) as pool:
-        answers = [*pool.map(lambda key: quota.ask(key, QuotaRequest("p", standing, NOW, read)), range(8))]
+        answers = [*pool.map(lambda key: quota.ask(key, QuotaRequest("p", quota_state, NOW, read)), range(8))]
     assert [each.passes for each in answers if each] == [True] * 5
 
 
@@ -84,7 +84,7 @@ def test_doctor_calculates_as_a_backup_does(left, volumes, level, text):
     assert found.level == level and text in found.text
 
 
-def test_a_tick_that_changes_nothing_wakes_nobody():
+def test_a_reconciliation_that_changes_nothing_wakes_nobody():
     woken = []
     quota = Reservations(woken.append)
     unanswered = QuotaState(QuotaNeed(10, snapshot=Allocation.HELD, volume=Allocation.WANTED), has_begun=True)
@@ -96,8 +96,8 @@ def test_a_tick_that_changes_nothing_wakes_nobody():
     assert woken == []
 
 
-def snapshots_left(count, standing=NEW, members=()):
-    return QuotaRequest("p", standing, NOW, lambda: FreeQuota(None, None, count), members)
+def snapshots_left(count, quota_state=NEW, members=()):
+    return QuotaRequest("p", quota_state, NOW, lambda: FreeQuota(None, None, count), members)
 
 
 @pytest.fixture

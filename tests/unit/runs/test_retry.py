@@ -9,7 +9,7 @@ import pytest
 from cinderbank import errors
 from cinderbank.runs import intents, retry
 from cinderbank.runs.retry import delay_seconds, poll_seconds, repeat_delay_seconds, with_jitter
-from cinderbank.runs.state import Memory, Phase, RunOutcome
+from cinderbank.runs.state import Phase, RunOutcome, RunState
 from tests.fakes.clock import START
 
 LATER = START + timedelta(seconds=31)
@@ -51,37 +51,37 @@ def test_polls_get_rarer() -> None:
 
 
 def test_an_intent_settles() -> None:
-    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
-    assert intents.unsettled_seconds(memory, "volume", START) == 30
-    assert intents.unsettled_seconds(memory, "volume", LATER) == 0
-    assert intents.unsettled_seconds(memory, "volume", START - timedelta(days=1)) == 30
-    answered = intents.record_id(memory, "volume", "v1")
+    state = intents.mark_begun(RunState(), "volume", START, creates=True)
+    assert intents.unsettled_seconds(state, "volume", START) == 30
+    assert intents.unsettled_seconds(state, "volume", LATER) == 0
+    assert intents.unsettled_seconds(state, "volume", START - timedelta(days=1)) == 30
+    answered = intents.record_id(state, "volume", "v1")
     assert intents.unsettled_seconds(answered, "volume", START) == 30, "a listing may lag"
     sighted = intents.record_listing(answered, "volume", ["v1"])
     assert intents.unsettled_seconds(sighted, "volume", START) == 0
 
 
 def test_an_older_one_does_not_settle_the_newer() -> None:
-    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
-    memory = intents.record_id(memory, "volume", "v2")
-    assert intents.record_listing(memory, "volume", ["v1"]) == memory
-    assert intents.record_listing(memory, "image", ["v1"]) == memory
+    state = intents.mark_begun(RunState(), "volume", START, creates=True)
+    state = intents.record_id(state, "volume", "v2")
+    assert intents.record_listing(state, "volume", ["v1"]) == state
+    assert intents.record_listing(state, "image", ["v1"]) == state
 
 
 def test_only_what_made_something_counts_as_a_try() -> None:
-    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
-    memory = intents.mark_begun(memory, "volume", LATER, creates=True)
-    assert intents.count_tries(memory, "volume") == 1, "the first never arrived"
-    memory = intents.mark_begun(intents.record_id(memory, "volume", "v"), "volume", LATER, creates=True)
-    assert intents.count_tries(memory, "volume") == 2
+    state = intents.mark_begun(RunState(), "volume", START, creates=True)
+    state = intents.mark_begun(state, "volume", LATER, creates=True)
+    assert intents.count_tries(state, "volume") == 1, "the first never arrived"
+    state = intents.mark_begun(intents.record_id(state, "volume", "v"), "volume", LATER, creates=True)
+    assert intents.count_tries(state, "volume") == 2
 
 
 def test_repeated_deletes_of_one_resource_are_counted() -> None:
-    memory = intents.mark_delete_begun(Memory(), "delete-volume", "a", START)
-    memory = intents.mark_delete_begun(memory, "delete-volume", "a", START)
-    assert intents.count_tries(memory, "delete-volume") == 2
-    memory = intents.mark_delete_begun(memory, "delete-volume", "b", START)
-    assert intents.count_tries(memory, "delete-volume") == 1
+    state = intents.mark_delete_begun(RunState(), "delete-volume", "a", START)
+    state = intents.mark_delete_begun(state, "delete-volume", "a", START)
+    assert intents.count_tries(state, "delete-volume") == 2
+    state = intents.mark_delete_begun(state, "delete-volume", "b", START)
+    assert intents.count_tries(state, "delete-volume") == 1
 
 
 OUTCOME = RunOutcome(Phase.COMPLETED, "Committed", "", START)
@@ -102,30 +102,30 @@ OUTCOME = RunOutcome(Phase.COMPLETED, "Committed", "", START)
     ],
 )
 def test_what_ends_it(error: errors.CinderbankError, performing: bool, ends: bool) -> None:
-    noted = retry.with_error(Memory(), error, now=START, seed="u", performing=performing)
+    noted = retry.with_error(RunState(), error, now=START, seed="u", performing=performing)
     assert (noted.outcome is not None) == ends
     assert noted.last_error is not None and noted.last_error.reason == error.reason
     assert (noted.next_try_at is None) == ends
-    settled = replace(Memory(), outcome=OUTCOME)
+    settled = replace(RunState(), outcome=OUTCOME)
     assert retry.with_error(settled, error, now=START, seed="u", performing=True).outcome == OUTCOME
-    around = retry.with_error(Memory(), error, now=START, seed="u", performing=performing, may_end=False)
+    around = retry.with_error(RunState(), error, now=START, seed="u", performing=performing, may_end=False)
     assert around.outcome is None
 
 
 def test_the_same_trouble_again_too_early_changes_nothing() -> None:
     error = errors.Unavailable("x")
-    noted = retry.with_error(Memory(), error, now=START, seed="u", performing=False)
+    noted = retry.with_error(RunState(), error, now=START, seed="u", performing=False)
     assert retry.with_error(noted, error, now=START, seed="u", performing=False) is noted
     assert retry.reset_backoff(noted, START) is noted
     assert retry.reset_backoff(noted, LATER).failures == 0
 
 
 def test_the_back_off_after_an_outage_grows_until_a_transfer_ran_long() -> None:
-    memory = Memory()
+    state = RunState()
     for _ in range(5):
-        memory = intents.mark_begun(memory, intents.TRANSFER, START, creates=True)
-        memory = retry.with_failed_transfer(memory, errors.Unavailable("x"), counts=False, now=START, seed="u")
-    assert memory.failures == 5
+        state = intents.mark_begun(state, intents.TRANSFER, START, creates=True)
+        state = retry.with_failed_transfer(state, errors.Unavailable("x"), counts=False, now=START, seed="u")
+    assert state.failures == 5
     much_later = START + timedelta(hours=1)
-    memory = retry.with_failed_transfer(memory, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
-    assert memory.failures == 1
+    state = retry.with_failed_transfer(state, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
+    assert state.failures == 1

@@ -129,10 +129,10 @@ def traced(ledger: Ledger, *did: tuple[str, str]) -> int:
 
 
 def test_what_the_other_has_deleted_may_be_freed(ledger: Ledger) -> None:
-    tomb = layout.tombstone("site-b", OTHER_BACKUP)
-    seal = layout.commit_record("site-b", OTHER_BACKUP, VOLUME)
+    tombstone = layout.tombstone("site-b", OTHER_BACKUP)
+    commit_record = layout.commit_record("site-b", OTHER_BACKUP, VOLUME)
     manifest = layout.manifest("site-b", OTHER_BACKUP, VOLUME)
-    did = [("PUT", tomb), ("DELETE", CHUNK), ("DELETE", seal), ("DELETE", manifest)]
+    did = [("PUT", tombstone), ("DELETE", CHUNK), ("DELETE", commit_record), ("DELETE", manifest)]
     assert traced(ledger, *did) == 3
 
 

@@ -62,7 +62,7 @@ def test_a_backup_and_what_it_remembers_of_glances_hash(algo: str | None) -> Non
     progress = meter.now()
     assert progress.bytes_processed == progress.bytes_total == len(CONTENT)
     assert progress.bytes_zero == 2 * CHUNK
-    bank_on(store).seal(SITE, BACKUP, VOLUME)
+    bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert read_all(store) == CONTENT
     manifest = BackupReader.open(store, SITE, BACKUP).manifest
     assert manifest.source_hash.verified == (algo is not None)
@@ -86,7 +86,7 @@ def test_a_plain_manifest_in_a_bank_with_a_key_is_no_earlier_attempts() -> None:
     assert raised.value.reason == "ManifestNotEncrypted"
     del store.objects[key]
     run_backup(backup_transfer(CONTENT), bank, glance_with(CONTENT).api(), meter)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     assert read_all(store, bank.keys) == CONTENT
 
 
@@ -96,7 +96,7 @@ def test_any_content(pieces: str, tail: int) -> None:
     content = sample(pieces, tail)
     store = MemoryStore()
     run(store, glance_with(content), content)
-    bank_on(store).seal(SITE, BACKUP, VOLUME)
+    bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert read_all(store) == content
 
 

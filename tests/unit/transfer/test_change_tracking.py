@@ -11,7 +11,7 @@ from cinderbank.bank.data.stamps import stamp_of
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
-from tests.fakes.backups import CHUNK, SITE, VOLUME, reseal, rotate_kek
+from tests.fakes.backups import CHUNK, SITE, VOLUME, recommit, rotate_kek
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import Crash
 from tests.fakes.stamped_volume import stamp_keys, stamped
@@ -117,7 +117,7 @@ def test_the_stamps_of_another_backup_do_not_hide_a_revert(volume):
 def test_an_invalid_field_in_the_manifest_means_no_stamps():
     volume = stamped("xxx")
     volume.back_up(0)
-    reseal(volume.store, b'"sequence"', b'"other"', BACKUPS[0])
+    recommit(volume.store, b'"sequence"', b'"other"', BACKUPS[0])
     assert volume.read(0) == volume.content
     assert volume.chunks_read_by(1) == [0, 1, 2]
 
@@ -235,7 +235,7 @@ def test_the_backups_that_may_lack_a_change_stay_reported_until_they_are_deleted
     checker.run()
     assert len(checker.problems) == 2 and "outdated" in checker.problems[0]
     assert volume.bank().damaged_backups() == {(SITE, BACKUPS[0]), (SITE, BACKUPS[1])}
-    assert volume.bank().find_chunks(SITE, BACKUPS[1]).is_whole, "a restore by ID still works"
+    assert volume.bank().find_chunks(SITE, BACKUPS[1]).is_intact, "a restore by ID still works"
     for number in 0, 1:
         volume.bank().delete(SITE, BACKUPS[number])
     Checker(volume.bank(), CheckPlan(Level.EXISTENCE), lambda verdict: None).run()

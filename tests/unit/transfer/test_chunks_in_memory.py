@@ -46,7 +46,7 @@ def store(tmp_path):
         transfer = replace(backup_transfer(b""), backup_id=backup_id, image=disk, size_bytes=2 * CHUNK)
         bank.open_session(SITE, backup_id, VOLUME)
         run_backup(transfer, bank, None, meter(), Geometry(2 * CHUNK, CHUNK))
-        bank.seal(SITE, backup_id, VOLUME)
+        bank.commit(SITE, backup_id, VOLUME)
     store.limiter = RequestLimiter()
     store.limiter.proven_bytes = GIB
     return store

@@ -118,7 +118,7 @@ def test_any_content_and_chunk_size_comes_through(
     meter = ProgressMeter(len(content), lambda progress: None)
     geometry = Geometry(len(content), chunk_bytes, part_entries)
     run_backup(backup_transfer(content), bank, glance.api(), meter, geometry)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     copy = banks.copy(len(content), allow_plain=True, limits=limits_for(chunk_bytes)._replace(journal_entries=1))
     assert banks.read() == content
     assert copy.geometry.chunk_bytes == chunk_bytes
@@ -152,7 +152,7 @@ def test_an_encrypted_bank_shares_too_by_hashes_of_its_own() -> None:
     assert banks.read(OTHER_BACKUP) == CHANGED
 
 
-def test_an_older_backup_that_is_copied_later_borrows_from_the_newer_one() -> None:
+def test_an_older_backup_that_is_copied_later_reuses_from_the_newer_one() -> None:
     banks = pair()
     back_up(banks.source, CHANGED, backup_id=OTHER_BACKUP)
     banks.copy(len(CHANGED), OTHER_BACKUP)
@@ -199,21 +199,21 @@ def test_what_is_there_under_its_id_and_is_not_it_is_left_and_told() -> None:
 
 
 @pytest.mark.parametrize("source", ["plain", "encrypted"])
-@pytest.mark.parametrize("sealed", [True, False])
-def test_a_plain_one_in_a_bank_with_a_key_is_no_copy(source: str, sealed: bool) -> None:
+@pytest.mark.parametrize("committed", [True, False])
+def test_a_plain_one_in_a_bank_with_a_key_is_no_copy(source: str, committed: bool) -> None:
     """Who can write the bucket, without any key, puts there what looks like it: id, size, moment, pieces."""
     banks = pair(source, "encrypted")
     target = banks.bank_b(accepts_plain=True)
     target.open()
     back_up(banks.target, CHANGED)
-    if not sealed:
+    if not committed:
         for key in [key for key in banks.target.objects if "/seals/" in key]:
             del banks.target.objects[key]
-    before = seals_and_data(banks)
+    before = commit_records_and_data(banks)
     with pytest.raises(DataCorrupt, match="not encrypted") as raised:
         banks.copy(len(CONTENT), target=target)
     assert raised.value.reason == "CopyDiffers"
-    assert seals_and_data(banks) == before
+    assert commit_records_and_data(banks) == before
 
 
 def test_a_plain_one_from_before_the_key_counts_when_that_is_allowed() -> None:
@@ -224,7 +224,7 @@ def test_a_plain_one_from_before_the_key_counts_when_that_is_allowed() -> None:
     assert banks.copy(len(CONTENT), allow_plain=True, target=target) == first
 
 
-def test_what_is_allowed_to_be_plain_is_never_sealed_by_us_in_a_bank_with_a_key() -> None:
+def test_what_is_allowed_to_be_plain_is_never_committed_by_us_in_a_bank_with_a_key() -> None:
     """What was sealed before the key may count; a manifest without a seal is nobody's copy yet."""
     banks = pair("encrypted", "encrypted")
     target = banks.bank_b(accepts_plain=True)
@@ -247,7 +247,7 @@ def test_what_is_allowed_to_be_plain_is_compared_all_the_same() -> None:
     assert raised.value.reason == "CopyDiffers"
 
 
-def seals_and_data(banks: Pair) -> dict[str, bytes]:
+def commit_records_and_data(banks: Pair) -> dict[str, bytes]:
     kinds = ("/seals/", "/chunks/", "/index/", "/manifest")
     found = banks.target.objects
     return {key: body for key, body in found.items() if any(kind in key for kind in kinds)}
@@ -344,7 +344,7 @@ def test_a_session_that_is_over_is_told_and_another_id_goes() -> None:
     assert banks.read(OTHER_BACKUP) == CONTENT
 
 
-def test_a_target_without_room_spoils_nothing_and_is_gone_on_with() -> None:
+def test_a_target_without_space_spoils_nothing_and_is_gone_on_with() -> None:
     banks = pair()
 
     def full(count: int, verb: str, key: str) -> None:
@@ -363,7 +363,7 @@ def test_a_target_without_room_spoils_nothing_and_is_gone_on_with() -> None:
     assert banks.read() == CONTENT
 
 
-def test_a_collection_takes_nothing_of_a_copy_under_way_in_either_bank() -> None:
+def test_a_gc_takes_nothing_of_a_copy_under_way_in_either_bank() -> None:
     banks = pair()
     reports: list[GcReport] = []
 
@@ -476,7 +476,7 @@ def test_the_map_of_a_hostile_index_is_not_believed() -> None:
         plain, key = content[index * CHUNK : (index + 1) * CHUNK], writer.chunk_key(index)
         put_chunk(writer, encode_chunk(Envelope(), index, plain, 1, key))
     writer.finish(describe(content), bank.open().bank_id, 0, SourceHash())
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     with pytest.raises(DataCorrupt, match="zeros"):
         banks.copy(len(content))
     assert [each for each in banks.target.objects if "/manifest" in each] == []

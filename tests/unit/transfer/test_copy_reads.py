@@ -19,7 +19,7 @@ from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
-from tests.fakes.backups import CHUNK, IMAGE, NOW, SITE, VOLUME, back_up, backup_transfer, reseal
+from tests.fakes.backups import CHUNK, IMAGE, NOW, SITE, VOLUME, back_up, backup_transfer, recommit
 from tests.fakes.copies import chunk_gets
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.volumes import BACKUPS, Volume, read_backup
@@ -54,7 +54,7 @@ def fetched(volume, kind):
     return [key for key in chunk_gets(volume.store) if Header.parse(objects[key], key).holds is kind]
 
 
-def night(source, number, *changed):
+def day(source, number, *changed):
     for index in changed:
         source.write(index * CHUNK + 64 * number, b"night %d" % number)
     source.back_up(number)
@@ -65,28 +65,28 @@ def night(source, number, *changed):
 def copied_once(source_key=1, target_key=2):
     source = bank(source_key, random.Random(0).randbytes(CHUNKS * CHUNK - 100))
     target = bank(target_key)
-    assert copy(source, target, night(source, 0)) == ALL
+    assert copy(source, target, day(source, 0)) == ALL
     return source, target
 
 
 @pytest.mark.parametrize("keys", [(1, 2), (1, 1), (0, 2), (1, 0), (0, 0)], ids=str)
 def test_only_changed_chunks_are_downloaded(keys):
     source, target = copied_once(*keys)
-    assert copy(source, target, night(source, 1)) == set()
-    assert copy(source, target, night(source, 2, 3, 39)) == {3, 39}
+    assert copy(source, target, day(source, 1)) == set()
+    assert copy(source, target, day(source, 2, 3, 39)) == {3, 39}
     source.write(5 * CHUNK, bytes(CHUNK))
-    assert copy(source, target, night(source, 3)) == set()
+    assert copy(source, target, day(source, 3)) == set()
     source.content += bytes(100) + b"more"
-    assert copy(source, target, night(source, 4, 5)) == {5, 39, 40}
+    assert copy(source, target, day(source, 4, 5)) == {5, 39, 40}
 
 
 def test_a_patched_chunk_needs_no_block_hashes_from_the_target():
     source, target = copied_once()
-    copy(source, target, night(source, 1, 3))
+    copy(source, target, day(source, 1, 3))
     assert fetched(target, EnvelopeKind.BLOCK_HASHES) == []
     assert target.bank().find(BACKUPS[1]).reused_bytes == len(source.content) - 64
-    night(source, 2, 4)
-    copy(source, target, night(source, 3, 3, 4))
+    day(source, 2, 4)
+    copy(source, target, day(source, 3, 3, 4))
     assert target.bank().find(BACKUPS[3]).reused_bytes == len(source.content) - 3 * 64
 
 
@@ -94,10 +94,10 @@ def test_a_copy_of_a_copy_downloads_only_changes_also_from_another_source():
     source, second = copied_once()
     third = bank(3)
     copy(second, third, BACKUPS[0])
-    copy(source, second, night(source, 1, 7))
+    copy(source, second, day(source, 1, 7))
     assert copy(second, third, BACKUPS[1]) == {7}
-    assert copy(source, third, night(source, 2, 8)) == ALL, "the hashes of another bank prove nothing"
-    assert copy(source, third, night(source, 3, 9)) == {9}
+    assert copy(source, third, day(source, 2, 8)) == ALL, "the hashes of another bank prove nothing"
+    assert copy(source, third, day(source, 3, 9)) == {9}
 
 
 def test_a_backlog_that_is_copied_newest_first_builds_on_its_neighbors():
@@ -114,18 +114,18 @@ def test_a_backlog_that_is_copied_newest_first_builds_on_its_neighbors():
 def test_a_key_rotation_in_both_banks_costs_nothing():
     source, target = copied_once()
     for each in (source, target):
-        before = each.bank().writing_keys().ring.newest_data_key
+        before = each.bank().writing_keys().key_ring.newest_data_key
         each.options["now"] = lambda: NOW + timedelta(days=100)
-        assert each.bank().writing_keys().ring.newest_data_key != before
-    assert copy(source, target, night(source, 1, 3)) == {3}
+        assert each.bank().writing_keys().key_ring.newest_data_key != before
+    assert copy(source, target, day(source, 1, 3)) == {3}
 
 
 @pytest.mark.parametrize("side", [0, 1], ids=["source", "target"])
 def test_a_first_key_costs_one_full_download(side):
     source, target = copied_once(*((0, 2), (1, 0))[side])
     (source, target)[side].options["keks"] = [KeyEncryptionKey(bytes([9]) * 32)]
-    assert copy(source, target, night(source, 1, 3)) == ALL
-    assert copy(source, target, night(source, 2, 4)) == {4}
+    assert copy(source, target, day(source, 1, 3)) == ALL
+    assert copy(source, target, day(source, 2, 4)) == {4}
 
 
 def test_another_chunk_size_reuses_nothing():
@@ -136,7 +136,7 @@ def test_another_chunk_size_reuses_nothing():
     transfer = replace(backup_transfer(source.content), backup_id=BACKUPS[1])
     meter = ProgressMeter(size_bytes, lambda _: None)
     run_backup(transfer, source.bank(), glance.api(), meter, Geometry(size_bytes, 2 * CHUNK))
-    source.bank().seal(SITE, BACKUPS[1], VOLUME)
+    source.bank().commit(SITE, BACKUPS[1], VOLUME)
     source.contents[BACKUPS[1]] = source.content
     assert copy(source, target, BACKUPS[1]) == set(range(CHUNKS // 2))
 
@@ -144,16 +144,16 @@ def test_another_chunk_size_reuses_nothing():
 def test_a_copy_without_stamps_as_of_0_6_0_costs_one_full_download_and_no_upload():
     source, target = copied_once(1, 0)
     manifest = target.bank().open_backup(SITE, BACKUPS[0]).manifest
-    reseal(target.store, dump(manifest), dump(replace(manifest, stamps=None)), BACKUPS[0])
-    assert copy(source, target, night(source, 1)) == ALL
+    recommit(target.store, dump(manifest), dump(replace(manifest, stamps=None)), BACKUPS[0])
+    assert copy(source, target, day(source, 1)) == ALL
     assert target.chunk_puts() == []
-    assert copy(source, target, night(source, 2)) == set()
+    assert copy(source, target, day(source, 2)) == set()
 
 
 @pytest.mark.parametrize("harm", ["lost", "flipped", "swapped"])
 def test_unusable_stamps_hide_no_change(harm):
     source, target = copied_once()
-    copy(source, target, night(source, 1, 3))
+    copy(source, target, day(source, 1, 3))
     first, second = sorted(filter(layout.parse_stamps, target.store.objects))
     if harm == "lost":
         del target.store.objects[second]
@@ -162,7 +162,7 @@ def test_unusable_stamps_hide_no_change(harm):
     else:
         target.store.objects[second] = target.store.objects[first]
     source.content = source.contents[0]
-    assert copy(source, target, night(source, 2)) == ALL
+    assert copy(source, target, day(source, 2)) == ALL
 
 
 @pytest.mark.parametrize("harm", ["lost", "truncated", "reported"])
@@ -176,12 +176,12 @@ def test_a_damaged_chunk_of_the_target_is_copied_again(harm):
     else:
         target.store.flip(key, 5000)
         check_with(target.bank(), CheckPlan(Level.FULL))
-    assert copy(source, target, night(source, 1)) == {6}
+    assert copy(source, target, day(source, 1)) == {6}
 
 
 def test_a_damaged_chunk_of_the_source_fails_only_a_copy_that_needs_it():
     source, target = copied_once()
-    unchanged, changed = night(source, 1), night(source, 2, 6)
+    unchanged, changed = day(source, 1), day(source, 2, 6)
     source.store.flip(source.objects(0)[6][0].key, 5000)
     assert copy(source, target, unchanged) == set()
     with pytest.raises(DataCorrupt, match="chunk 6"):
@@ -198,7 +198,7 @@ def test_an_interrupted_copy_downloads_only_the_rest():
 
     target.store.before_request = fail
     with pytest.raises(Unavailable):
-        copy(source, target, night(source, 0))
+        copy(source, target, day(source, 0))
     target.store.before_request = lambda count, verb, key: None
     assert copy(source, target, BACKUPS[0]) == set(range(30, CHUNKS))
-    assert copy(source, target, night(source, 1, 3)) == {3}
+    assert copy(source, target, day(source, 1, 3)) == {3}

@@ -53,7 +53,7 @@ def backed_up(source: Device, store: MemoryStore | None = None, **options: Any) 
     bank.open_session(SITE, BACKUP, VOLUME)
     for attempt in (1, 2):  # the second finds the manifest
         run_backup(replace(transfer, attempt=attempt), bank, None, meter(), Geometry(len(CONTENT), CHUNK))
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     return bank
 
 

@@ -82,7 +82,7 @@ def back_up(glance: BreakingGlance) -> MemoryStore:
         raise
     finally:
         assert all(answer.closed for answer in glance.answers)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     assert read_all(store) == CONTENT
     return store
 

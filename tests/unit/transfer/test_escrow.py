@@ -71,7 +71,7 @@ def back_up(
     keks: tuple[KeyEncryptionKey, ...] = (KEK,),
     image_key: str | None = KEY_ID,
     backup_id: Any = BACKUP,
-    seal: bool = True,
+    commit_record: bool = True,
 ) -> StoredBank:
     bank, glance = bank_on(store, keks=keks), FakeGlance()
     glance.add(IMAGE, content)
@@ -83,8 +83,8 @@ def back_up(
     meter = ProgressMeter(len(content), lambda progress: None)
     geometry = Geometry(len(content), CHUNK, 3)
     run_backup(transfer, bank, glance.api(), meter, geometry, key_manager=Keys())
-    if seal:
-        bank.seal(SITE, backup_id, VOLUME)
+    if commit_record:
+        bank.commit(SITE, backup_id, VOLUME)
     return bank
 
 
@@ -106,7 +106,7 @@ def test_the_key_comes_out_with_the_keks_and_lies_nowhere_in_the_clear() -> None
     assert wrong.value.reason == "BankKeyWrong"
 
 
-def test_the_next_one_borrows_ciphertext() -> None:
+def test_the_next_one_reuses_ciphertext() -> None:
     store = MemoryStore()
     back_up(store)
     bank = back_up(store, backup_id=OTHER_BACKUP)

@@ -56,7 +56,7 @@ def run_job(bank, content, disk_format="vdi", attempt=1, size_bytes=2 * MIB, nee
 def test_the_extension_is_not_stored(disk_format):
     bank, content = bank_after(""), volume_of("tzr")
     assert run_job(bank, content, disk_format) == content_hash_of(content)
-    bank.seal(SITE, OTHER_BACKUP, VOLUME)
+    bank.commit(SITE, OTHER_BACKUP, VOLUME)
     manifest = BackupReader.open(bank.store, SITE, OTHER_BACKUP).manifest
     assert manifest.description.size_bytes == MIB
     assert manifest.source_hash.verified

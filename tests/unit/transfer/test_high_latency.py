@@ -47,11 +47,11 @@ class Distant(MemoryStore):
         super().__init__()
         self.expect(1, 0)
 
-    def expect(self, together: int, proven_chunks: int, most: int | None = None) -> None:
+    def expect(self, together: int, proven_chunks: int, maximum: int | None = None) -> None:
         """The clock stands still, so the search stays at `proven_chunks`."""
-        self.limiter = RequestLimiter(most, clock=lambda: 0.0)
+        self.limiter = RequestLimiter(maximum, clock=lambda: 0.0)
         self.limiter.proven_bytes = proven_chunks * CHUNK
-        self._together, self._met, self.most_at_once = together, threading.Event(), 0
+        self._together, self._met, self.max_at_once = together, threading.Event(), 0
 
     @contextmanager
     def _travelling(self, key: str) -> Iterator[None]:
@@ -60,10 +60,10 @@ class Distant(MemoryStore):
             return
         with self.limiter.request():
             with self._lock:
-                self.most_at_once = max(self.most_at_once, self.limiter.pace.running)
-            if self.most_at_once >= self._together:
+                self.max_at_once = max(self.max_at_once, self.limiter.state.running)
+            if self.max_at_once >= self._together:
                 self._met.set()
-            assert self._met.wait(60), f"only {self.most_at_once} requests came"
+            assert self._met.wait(60), f"only {self.max_at_once} requests came"
             yield
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
@@ -138,7 +138,7 @@ def check(store: Distant, folder: Path) -> None:
 def export(store: Distant, folder: Path, workers: int | None = None) -> None:
     reader = BackupReader.open(store, SITE, BACKUP)
     with Destination(str(folder / "file"), if_exists=None).open(len(CONTENT)) as sink:
-        Export(reader.geometry, iter_pieces(reader), sink, workers or reader.flight(6)).write_all(lambda done: None)
+        Export(reader.geometry, iter_pieces(reader), sink, workers or reader.pool(6)).write_all(lambda done: None)
         sink.keep()
     assert (folder / "file").read_bytes() == CONTENT
 
@@ -149,19 +149,19 @@ READERS = [restore_to_an_image, restore_to_a_device, update, copy_from_it, check
 
 @pytest.mark.parametrize("job", WRITERS + READERS)
 @pytest.mark.parametrize(
-    ("proven_chunks", "cap", "fewest", "most"),
+    ("proven_chunks", "cap", "fewest", "maximum"),
     [(0, None, 4, MAX_CHUNKS_IN_FLIGHT), (64, None, MANY, 64), (64, 3, 3, 3)],
     ids=["near", "far", "capped"],
 )
 def test_requests_follow_the_search(
-    tmp_path: Path, job: Callable[[Distant, Path], None], proven_chunks: int, cap: int | None, fewest: int, most: int
+    tmp_path: Path, job: Callable[[Distant, Path], None], proven_chunks: int, cap: int | None, fewest: int, maximum: int
 ) -> None:
     store = Distant()
     if job in READERS:
         back_up(store, CONTENT)
     store.expect(fewest, proven_chunks, cap)
     job(store, tmp_path)
-    assert fewest <= store.most_at_once <= most
+    assert fewest <= store.max_at_once <= maximum
     assert not store.limiter.watchers
     assert not [each for each in threading.enumerate() if each.name.startswith("chunk-")]
 
@@ -173,10 +173,10 @@ def test_an_update_downloads_only_24_mib_at_once_from_a_store_of_unknown_speed(t
     bank.open_session(SITE, BACKUP, VOLUME)
     transfer = replace(backup_transfer(b""), image=device(tmp_path, content), size_bytes=len(content))
     run_backup(transfer, bank, None, meter(), Geometry(len(content), 4 * MIB))
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     store.expect(6, 0)
     update(store, tmp_path, content)
-    assert store.most_at_once == 6
+    assert store.max_at_once == 6
 
 
 def test_workers_are_as_many_at_any_distance(tmp_path: Path) -> None:
@@ -185,15 +185,15 @@ def test_workers_are_as_many_at_any_distance(tmp_path: Path) -> None:
     store.expect(3, 64)
     export(store, tmp_path, workers=3)
     assert checked(store, CheckPlan(Level.FULL, workers=3)) == [CheckOutcome.OK]
-    assert store.most_at_once == 3
+    assert store.max_at_once == 3
 
 
 def test_one_worker_fetches_a_chunk_and_all_its_packs_side_by_side() -> None:
     rng, store = random.Random(1), Distant()
     volume = database(rng, chunks=2, store=store)
-    for night in range(4):
-        volume.write(64 * night, b"changed")
-        volume.back_up(night)
+    for day in range(4):
+        volume.write(64 * day, b"changed")
+        volume.back_up(day)
     assert len(volume.objects(3)[0]) == 4
     store.expect(4, 64)
     assert volume.read(3) == volume.content
@@ -210,13 +210,13 @@ def test_an_s3_store_tells_its_line_of_answers_and_of_slow_down_but_not_of_failu
         server.rules.append(on(error(500, "InternalError"), times=5))
         with pytest.raises(Unavailable):
             store.put("key", CONTENT)
-        assert (line.pace.carried_bytes, line.pace.allowed) == (0, line.pace.most)
+        assert (line.state.carried_bytes, line.state.allowed) == (0, line.state.maximum)
         server.rules.append(on(error(503, "SlowDown"), "GET", times=1))
         store.put("key", CONTENT)
         assert store.get("key", len(CONTENT)) == CONTENT
-    assert len(CONTENT) < line.pace.carried_bytes <= 2 * len(CONTENT)
-    assert line.pace.allowed < line.pace.most
-    assert (line.pace.running, line.pace.sending_bytes) == (0, 0)
+    assert len(CONTENT) < line.state.carried_bytes <= 2 * len(CONTENT)
+    assert line.state.allowed < line.state.maximum
+    assert (line.state.running, line.state.sending_bytes) == (0, 0)
 
 
 def test_a_bank_file_caps_its_requests_and_those_of_its_jobs(tmp_path: Path) -> None:
@@ -225,7 +225,7 @@ def test_a_bank_file_caps_its_requests_and_those_of_its_jobs(tmp_path: Path) -> 
     path.write_text(f"{place}accessKeyIDFile: key\nsecretAccessKeyFile: key\nconcurrentRequests: 5")
     file = BankFile.read(path)
     with closing(file.store()) as store:
-        assert store.limiter.pace.most == file.for_job(bank_on(MemoryStore())).concurrent_requests == 5
+        assert store.limiter.state.maximum == file.for_job(bank_on(MemoryStore())).concurrent_requests == 5
     path.write_text(f"{place}concurrentRequests: 0")
     with pytest.raises(InvalidSpec, match="concurrentRequests: Input should be greater than or equal to 1"):
         BankFile.read(path)

@@ -80,7 +80,7 @@ def test_a_job_with_a_distant_bank_stays_within_its_budget(
 ) -> None:
     found = measured(PROGRAM.with_name("virtual_far.py"), str(tmp_path), chunk_mib, str(budget_mib), seconds=3600)
     print(found)
-    assert (found["layers"], found["most_requests"] >= fewest) == (8, True)
+    assert (found["layers"], found["max_requests"] >= fewest) == (8, True)
     assert found["rss_mib"] < budget_mib
 
 

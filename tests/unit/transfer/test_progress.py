@@ -51,9 +51,9 @@ def test_data_at_the_beginning_says_nothing_about_the_holes_behind_it() -> None:
     assert not estimates((20, 100), (2, 50_000))
 
 
-@pytest.mark.parametrize("flight", [(2, 20_000), (8, 5_000)])
-def test_holes_or_unchanged_chunks_that_fly_by_spoil_no_estimate(flight: Stretch) -> None:
-    for found in (estimates(flight, (600, 100)), estimates((40, 100), flight, (600, 100))):
+@pytest.mark.parametrize("pool", [(2, 20_000), (8, 5_000)])
+def test_holes_or_unchanged_chunks_that_fly_by_spoil_no_estimate(pool: Stretch) -> None:
+    for found in (estimates(pool, (600, 100)), estimates((40, 100), pool, (600, 100))):
         after = {left: eta for left, eta in found.items() if left < 600}
         assert max(after) > 500 and all(left / 2.5 < eta < left * 1.1 for left, eta in after.items())
 
@@ -91,10 +91,10 @@ def test_the_status_has_none_while_a_job_stalls_or_repeats_an_earlier_attempt(
     simulation = BackupSimulation()
     run(simulation, until=lambda it: "StartTransfer" in it.steps)
     record = simulation.stored.record
-    simulation.stored.change(replace(record, memory=replace(record.memory, furthest_bytes=500)))
+    simulation.stored.change(replace(record, state=replace(record.state, furthest_bytes=500)))
     moved_at = None if silent_seconds is None else simulation.clock.now() - timedelta(seconds=silent_seconds)
     job = JobRunning(TransferProgress(1000, processed, rate_bytes_per_second=MIB, eta_seconds=200), moved_at)
     simulation.transfers.observe = lambda: job  # type: ignore[method-assign]
-    report = simulation.tick().report
+    report = simulation.reconcile().report
     assert report.phase is Phase.TRANSFERRING and report.progress
     assert transfer_progress_status(report.progress).summary == summary

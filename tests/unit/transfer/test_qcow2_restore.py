@@ -31,14 +31,14 @@ def restore(store: MemoryStore, glance: FakeGlance, content: bytes = CONTENT, sa
 
 
 @pytest.fixture
-def sealed() -> tuple[MemoryStore, FakeGlance]:
+def committed() -> tuple[MemoryStore, FakeGlance]:
     store, glance = MemoryStore(), FakeGlance()
     back_up(store, CONTENT, part_entries=4)
     glance.images[IMAGE] = Image(disk_format="qcow2")
     return store, glance
 
 
-Sealed = tuple[MemoryStore, FakeGlance]
+Committed = tuple[MemoryStore, FakeGlance]
 
 
 @settings(max_examples=40, deadline=None)
@@ -53,16 +53,18 @@ def test_any_volume(pieces: str, sectors: int) -> None:
 
 
 @pytest.mark.parametrize("algo", ["sha512", "sha256", ""])
-def test_a_restore(sealed: Sealed, algo: str) -> None:
-    store, glance = sealed
+def test_a_restore(committed: Committed, algo: str) -> None:
+    store, glance = committed
     glance.put_hash_algo = algo
     assert restore(store, glance).lost is None
     assert glance.images[IMAGE].data == qcow2_with(CONTENT, CHUNK)
     assert volume_in(glance.images[IMAGE].data) == CONTENT
 
 
-def test_a_manifest_of_billions_of_chunks_takes_no_memory(sealed: Sealed, monkeypatch: pytest.MonkeyPatch) -> None:
-    store, glance = sealed
+def test_a_manifest_of_billions_of_chunks_takes_no_memory(
+    committed: Committed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store, glance = committed
     monkeypatch.setattr("cinderbank.transfer.image_writer.MAX_QCOW2_CHUNKS", 1)
     store.requests.clear()
     with pytest.raises(Unsupported) as caught:
@@ -71,15 +73,15 @@ def test_a_manifest_of_billions_of_chunks_takes_no_memory(sealed: Sealed, monkey
     assert [key for _, key in store.requests if "/index/" in key] == []
 
 
-def test_a_body_that_is_sent_again_after_401_is_whole(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_a_body_that_is_sent_again_after_401_is_intact(committed: Committed) -> None:
+    store, glance = committed
     glance.unauthorized_next_puts = 2
     restore(store, glance)
     assert glance.images[IMAGE].data == qcow2_with(CONTENT, CHUNK)
 
 
-def test_an_active_image_is_proven_by_making_it_once_more(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_an_active_image_is_proven_by_making_it_once_more(committed: Committed) -> None:
+    store, glance = committed
     for algo in ("sha512", None):
         glance.add(IMAGE, qcow2_with(CONTENT, CHUNK), algo)
         glance.images[IMAGE].disk_format = "qcow2"
@@ -103,16 +105,16 @@ def test_holes_and_zeros_are_not_sent_and_cost_no_request() -> None:
     assert len([key for verb, key in store.requests if "/chunks/" in key]) == 1
 
 
-def test_a_corrupt_chunk_never_becomes_an_image(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_a_corrupt_chunk_never_becomes_an_image(committed: Committed) -> None:
+    store, glance = committed
     store.flip(layout.chunk(SITE, BACKUP, 1, 2), 3000)
     with pytest.raises(DataCorrupt, match="chunk 2"):
         restore(store, glance)
     assert glance.images[IMAGE].status == "queued"
 
 
-def test_salvage_sends_zeros_for_what_is_lost(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_salvage_sends_zeros_for_what_is_lost(committed: Committed) -> None:
+    store, glance = committed
     store.flip(layout.chunk(SITE, BACKUP, 1, 2), 3000)
     del store.objects[layout.chunk(SITE, BACKUP, 1, 0)]
     done = restore(store, glance, salvage=True)
@@ -125,9 +127,9 @@ def test_salvage_sends_zeros_for_what_is_lost(sealed: Sealed) -> None:
 
 
 @pytest.mark.parametrize("comes_back", [False, True])
-def test_salvage_of_a_lost_index_part(sealed: Sealed, comes_back: bool) -> None:
+def test_salvage_of_a_lost_index_part(committed: Committed, comes_back: bool) -> None:
     """Also when it is read the second time: the image was laid out without it."""
-    store, glance = sealed
+    store, glance = committed
     key = layout.index_part(SITE, BACKUP, VOLUME, 1, 2)
     part = store.objects[key]
     store.lose(key)
@@ -147,15 +149,15 @@ def test_salvage_of_a_lost_index_part(sealed: Sealed, comes_back: bool) -> None:
     assert done.lost.lost_bytes == (3 if comes_back else 4) * CHUNK
 
 
-def test_an_image_of_another_format_is_refused(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_an_image_of_another_format_is_refused(committed: Committed) -> None:
+    store, glance = committed
     glance.images[IMAGE].disk_format = "vmdk"
     with pytest.raises(Unsupported, match="neither raw nor qcow2"):
         restore(store, glance)
 
 
-def test_the_hash_is_glances_of_the_image_and_not_the_contents(sealed: Sealed) -> None:
-    store, glance = sealed
+def test_the_hash_is_glances_of_the_image_and_not_the_contents(committed: Committed) -> None:
+    store, glance = committed
     restore(store, glance)
     image = glance.images[IMAGE]
     assert image.hash_value == hashlib.sha512(qcow2_with(CONTENT, CHUNK)).hexdigest()

@@ -54,7 +54,7 @@ def test_the_token_of_an_old_connection_is_renewed_before_the_upload() -> None:
     assert glance.tokens == 1
 
 
-def test_a_body_that_is_sent_again_after_401_is_whole() -> None:
+def test_a_body_that_is_sent_again_after_401_is_intact() -> None:
     store, glance = make()
     glance.unauthorized_next_puts = 2
     meter = run(store, glance)

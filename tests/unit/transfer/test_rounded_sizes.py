@@ -44,7 +44,7 @@ def back_up(bank, way, disk, path, backup_id=BACKUP):
     bank.open_session(SITE, backup_id, VOLUME, incremental=True)
     for attempt in (1, 2):  # the second finds the manifest
         run_backup(replace(transfer, attempt=attempt), bank, glance, meter(), Geometry(transfer.size_bytes, CHUNK))
-    bank.seal(SITE, backup_id, VOLUME)
+    bank.commit(SITE, backup_id, VOLUME)
     return bank.find(backup_id)
 
 

@@ -53,7 +53,7 @@ def back_up(store: MemoryStore, glance: FakeGlance) -> tuple[StoredBank, Progres
     bank.open_session(SITE, BACKUP, VOLUME)
     meter = ProgressMeter(TIB, lambda progress: None)
     run_backup(replace(backup_transfer(b""), size_bytes=TIB), bank, glance.api(), meter)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     return bank, meter
 
 

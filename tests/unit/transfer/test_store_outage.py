@@ -45,7 +45,7 @@ class Storm(LoopbackServer):
         super().__init__(Handler)
         self.lock = threading.Lock()
         self.requests = 0
-        self.at_once = self.most_at_once = 0
+        self.at_once = self.max_at_once = 0
         self.asked = threading.Semaphore(0)
 
     @property
@@ -63,7 +63,7 @@ class Handler(BaseHTTPRequestHandler):
         with self.server.lock:
             self.server.requests += 1
             self.server.at_once += 1
-            self.server.most_at_once = max(self.server.most_at_once, self.server.at_once)
+            self.server.max_at_once = max(self.server.max_at_once, self.server.at_once)
         self.rfile.read(int(self.headers.get("Content-Length") or 0))
         self.send_response(503)
         self.send_header("Content-Length", str(len(BODY)))
@@ -115,16 +115,16 @@ def storm() -> Iterator[Storm]:
     server.server_close()
 
 
-@pytest.mark.parametrize("most", [1, 2, 16])
-def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm, most: int) -> None:
+@pytest.mark.parametrize("maximum", [1, 2, 16])
+def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm, maximum: int) -> None:
     pauses: list[float] = []
     retries = Retries(sleep=pauses.append)
-    limiter = RequestLimiter(most)
-    at_first = limiter.pace.allowed
+    limiter = RequestLimiter(maximum)
+    at_first = limiter.state.allowed
     store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, limiter=limiter)
     content = sample("r" * 200)
     writer = BackupWriter(store, SessionRef(SITE, BACKUP), VOLUME, 1, Geometry(len(content), CHUNK))
-    pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, most))
+    pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, maximum))
     read = 0
 
     def extents() -> Iterator[DataExtent]:
@@ -139,11 +139,11 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
     assert not [t for t in threading.enumerate() if t.name.startswith(("chunk-", "image-hash"))]
     # One request at a time for each that may run, and one chunk each is tried to the end.
     assert storm.requests <= at_first * retries.tries
-    assert storm.most_at_once <= at_first
+    assert storm.max_at_once <= at_first
     assert len(pauses) <= at_first * (retries.tries - 1)
     assert min(pauses) >= retries.base_seconds
-    assert read <= 2 * most + 2, "a bank that takes nothing stops the reader"
-    assert limiter.pace.allowed < most or most <= 2, "and it is asked for less"
+    assert read <= 2 * maximum + 2, "a bank that takes nothing stops the reader"
+    assert limiter.state.allowed < maximum or maximum <= 2, "and it is asked for less"
 
 
 @pytest.mark.usefixtures("preloaded")

@@ -50,7 +50,7 @@ class StandbyDevice:
         transfer = replace(backup_transfer(self.source), backup_id=BACKUPS[number], image=device(path))
         self.bank.open_session(SITE, BACKUPS[number], VOLUME)
         run_backup(transfer, self.bank, None, meter(size), Geometry(size, chunk_bytes, 4, BLOCK))
-        self.bank.seal(SITE, BACKUPS[number], VOLUME)
+        self.bank.commit(SITE, BACKUPS[number], VOLUME)
         self.contents.append(bytes(self.source))
         self.hashes.append(self.bank.find(BACKUPS[number]).content_hash)
         return number

@@ -51,7 +51,7 @@ def back_up(
     geometry = Geometry(len(content), CHUNK, 256)
     digest = run_backup(transfer, bank, glance.api(), meter, geometry)
     assert digest == content_hash_of(content)
-    bank.seal(SITE, backup_id, VOLUME)
+    bank.commit(SITE, backup_id, VOLUME)
     return meter
 
 

@@ -80,7 +80,7 @@ def slowly(source: Iterator[bytes]) -> Iterator[bytes]:
         yield block
 
 
-def lent(mib: int) -> FindStoredChunks:
+def reusable(mib: int) -> FindStoredChunks:
     """A base of the same content, of which every chunk is there."""
     chunk = b"".join(blocks(4, "pattern"))
     session = SessionRef(SITE, OTHER_BACKUP)
@@ -115,7 +115,7 @@ def main() -> None:
             hash_value=None if how == "unhashed" else "x",
         )
     )
-    known = lent(mib) if how == "incremental" else (lambda index: ())
+    known = reusable(mib) if how == "incremental" else (lambda index: ())
     pipeline = Pipeline(writer, meter.add, limits, known)
     idle = peak_rss_mib()
     wall, cpu = time.perf_counter(), time.process_time()

@@ -38,7 +38,7 @@ def main() -> None:
         put_chunk(writer, encode_chunk(envelope, index, chunk, ALL_DATA, key))
     about = replace(describe(b"x"), size_bytes=mib * MIB)
     writer.finish(about, bank.open().bank_id, 0, SourceHash())
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     idle = peak_rss_mib()
     copy = run_copy(
         CopyTransfer(SITE, BACKUP, BACKUP, mib * MIB),

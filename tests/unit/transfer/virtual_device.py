@@ -55,7 +55,7 @@ def main() -> None:
     bank.open_session(SITE, BACKUP, VOLUME)
     transfer = replace(backup_transfer(b""), image=device, size_bytes=SIZE_BYTES)
     run_backup(transfer, bank, None, meter, geometry, limits=limits)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     run_restore(RestoreTransfer(SITE, BACKUP, 1, device, SIZE_BYTES), bank, None, meter)
     print(json.dumps({"rss_mib": peak_rss_mib()}))
 

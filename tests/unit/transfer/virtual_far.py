@@ -58,12 +58,12 @@ class FarFiles(MemoryStore):
         super().__init__()
         self._folder = Path(folder)
         self._folder.mkdir()
-        self.limiter, self.is_far, self.most_requests, self._asked_at = RequestLimiter(), False, 0, 0.0
+        self.limiter, self.is_far, self.max_requests, self._asked_at = RequestLimiter(), False, 0, 0.0
 
     @contextmanager
     def _travelling(self, sent_bytes: int) -> Iterator[list[int]]:
         with self.limiter.request(sent_bytes) as outcome:
-            self.most_requests, self._asked_at = max(self.most_requests, self.limiter.pace.running), time.monotonic()
+            self.max_requests, self._asked_at = max(self.max_requests, self.limiter.state.running), time.monotonic()
             yield (received := [0])
             while self.is_far and (rest := self._asked_at + QUIET_SECONDS - time.monotonic()) > 0:
                 time.sleep(rest)
@@ -113,29 +113,29 @@ def main() -> None:
         work()
         stores[0].is_far, found[f"rss_mib after {name}"] = False, round(peak_rss_mib())
 
-    def back_up(night: int) -> None:
-        bank.open_session(SITE, BACKUPS[night], VOLUME)
-        transfer = replace(backup_transfer(b""), backup_id=BACKUPS[night], image=device, size_bytes=SIZE_BYTES)
+    def back_up(day: int) -> None:
+        bank.open_session(SITE, BACKUPS[day], VOLUME)
+        transfer = replace(backup_transfer(b""), backup_id=BACKUPS[day], image=device, size_bytes=SIZE_BYTES)
         run_backup(transfer, bank, None, meter, geometry, limits=device_limits(geometry.chunk_bytes, cores=64))
-        bank.seal(SITE, BACKUPS[night], VOLUME)
+        bank.commit(SITE, BACKUPS[day], VOLUME)
 
-    def change(night: int) -> None:
+    def change(day: int) -> None:
         with open(device.path, "r+b") as file:
-            for offset in range(night * BLOCK_BYTES, SIZE_BYTES, CHANGED_EVERY * BLOCK_BYTES):
+            for offset in range(day * BLOCK_BYTES, SIZE_BYTES, CHANGED_EVERY * BLOCK_BYTES):
                 os.pwrite(file.fileno(), noise(16), offset)
 
-    def restore(name: str, night: int) -> None:
-        transfer = RestoreTransfer(SITE, BACKUPS[night], 1, device, SIZE_BYTES)
+    def restore(name: str, day: int) -> None:
+        transfer = RestoreTransfer(SITE, BACKUPS[day], 1, device, SIZE_BYTES)
         far(f"{name} to a device", lambda: run_restore(transfer, bank, None, meter))
-        far(f"{name} to an image", lambda: deque(RawBody(reader(bank, night), meter), maxlen=0))
+        far(f"{name} to an image", lambda: deque(RawBody(reader(bank, day), meter), maxlen=0))
 
     with open(device.path, "wb") as file:
         file.writelines(noise(MIB) for _ in range(SIZE_BYTES // MIB))
     far("a first backup", lambda: back_up(0))
     restore("its restore", 0)
-    for night in range(1, LAYERS):
-        change(night)
-        back_up(night)
+    for day in range(1, LAYERS):
+        change(day)
+        back_up(day)
     change(LAYERS)
     far("a night", lambda: back_up(LAYERS))
     restore("all layers", LAYERS)
@@ -143,11 +143,11 @@ def main() -> None:
     far("a check", Checker(bank, CheckPlan(Level.FULL, backup_id=last, workers=None), lambda verdict: None).run)
     far("a copy", lambda: run_copy(CopyTransfer(SITE, last, last, SIZE_BYTES), bank, other, meter))
     layers = min(len(each.packs) for each in reader(bank, LAYERS).entries())
-    print(json.dumps({**found, "rss_mib": peak_rss_mib(), "layers": layers, "most_requests": stores[0].most_requests}))
+    print(json.dumps({**found, "rss_mib": peak_rss_mib(), "layers": layers, "max_requests": stores[0].max_requests}))
 
 
-def reader(bank: StoredBank, night: int) -> BackupReader:
-    return BackupReader.open(bank.store, SITE, BACKUPS[night], bank.keys)
+def reader(bank: StoredBank, day: int) -> BackupReader:
+    return BackupReader.open(bank.store, SITE, BACKUPS[day], bank.keys)
 
 
 if __name__ == "__main__":

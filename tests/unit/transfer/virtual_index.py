@@ -39,10 +39,10 @@ def main() -> None:
     manifest = writer.finish(about, "bank", 0, SourceHash())
     entries = sum(1 for _ in BackupReader(store, SITE, manifest).entries())
     assert entries == geometry.chunk_count
-    lent = sum(
-        1 for _ in BaseBackup(BackupReader(store, SITE, manifest), geometry, Damage(), ChunkListing(store)).lent()
+    reusable = sum(
+        1 for _ in BaseBackup(BackupReader(store, SITE, manifest), geometry, Damage(), ChunkListing(store)).reusable()
     )
-    assert lent == geometry.chunk_count
+    assert reusable == geometry.chunk_count
     print(json.dumps({"rss_mib": peak_rss_mib(), "requests": len(store.requests)}))
 
 

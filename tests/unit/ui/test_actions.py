@@ -26,7 +26,7 @@ def restored(phase, **target):
 
 
 def test_the_suggested_name_is_one_that_no_volume_has_or_gets():
-    db = made("db", 2, claim="data")
+    db = made("db", 2, pvc="data")
     assert suggested("paris", db) == {"name": "data-restored", "claim": "data-restored"}
     db = made("db", 2)
     assert suggested("paris", db, restored("Failed", name="db-restored"))["name"] == "db-restored"
@@ -36,7 +36,7 @@ def test_the_suggested_name_is_one_that_no_volume_has_or_gets():
 
 def test_the_suggested_pvc_is_one_that_no_restore_has_created():
     earlier = restored("Completed", persistentVolumeClaim={"name": "data-restored"})
-    assert suggested("paris", made("db", 2, claim="data"), earlier)["claim"] == "data-restored-2"
+    assert suggested("paris", made("db", 2, pvc="data"), earlier)["claim"] == "data-restored-2"
 
 
 def test_a_volume_of_another_site_keeps_its_name_only_the_first_time():

@@ -8,11 +8,11 @@ from tests.ui.samples import MAIN, NOW, backup, bank, check, condition, drill, m
 from tests.unit.ui.test_lists import lists
 
 
-def nights(*objects: Object, count: int = 1) -> list[Object]:
+def days(*objects: Object, count: int = 1) -> list[Object]:
     """Those of the volume db. The last one is the last 24 hours."""
     found = lists(*objects)
     [row] = [each for each in found.rows["volumes"] if each["volume"] == "db"]
-    return found.nights(row, NOW.timestamp() - 86400, count)
+    return found.days(row, NOW.timestamp() - 86400, count)
 
 
 def with_status(found: Object, **status: object) -> Object:
@@ -70,21 +70,21 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_marks_of_a_night(case: str) -> None:
+def test_the_marks_of_a_day(case: str) -> None:
     expected, *objects = CASES[case]
-    [night] = nights(*objects)
-    assert " ".join(night[each] or "-" for each in ("made", "consistent", "checked", "drilled")) == expected
+    [day] = days(*objects)
+    assert " ".join(day[each] or "-" for each in ("made", "consistent", "checked", "drilled")) == expected
 
 
-def test_each_night_has_the_bytes_that_its_backups_have_stored() -> None:
+def test_each_day_has_the_bytes_that_its_backups_have_stored() -> None:
     of_the_bank = with_status(point("db", 30), storedBytes=7)
     objects = made("db", 1, 2), made("db", 23, 3), made("db", 30, 1), of_the_bank, made("db", 73, 9), backup("db", 74)
-    found = nights(*objects, made("db", -5, 1), made("db", 99, 1), count=4)
+    found = days(*objects, made("db", -5, 1), made("db", 99, 1), count=4)
     assert [(each["backups"], each["storedBytes"]) for each in found] == [(2, None), (0, None), (1, 7), (2, 5 << 20)]
 
 
 def test_a_copy_in_another_bank_is_the_same_backup() -> None:
     own = with_status(point("db", 5), storedBytes=7)
     copy = own | {"metadata": own["metadata"] | {"name": "copy"}, "spec": own["spec"] | {"bankRef": {"name": "copy"}}}
-    [night] = nights(own, copy)
-    assert (night["backups"], night["storedBytes"]) == (1, 7)
+    [day] = days(own, copy)
+    assert (day["backups"], day["storedBytes"]) == (1, 7)

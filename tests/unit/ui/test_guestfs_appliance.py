@@ -52,14 +52,14 @@ def running(machine: Appliance) -> Iterator[Appliance]:
         thread.join()
 
 
-def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
+def test_one_runs_at_a_time_and_one_in_use_is_not_ended() -> None:
     with running(Appliance(starts := Starts())) as machine:
         machine.choose("a")
-        with machine.lent("a", 60) as first:
+        with machine.acquire("a", 60) as first:
             pass
-        with machine.lent("a", 60) as second:
+        with machine.acquire("a", 60) as second:
             machine.choose("b")
-            with pytest.raises(ApplianceNotReady) as refused, machine.lent("b", 0.05):
+            with pytest.raises(ApplianceNotReady) as refused, machine.acquire("b", 0.05):
                 pass
             assert (first is second, refused.value.reason) == (True, "Busy")
             assert starts.next(1) == ["start a"] and starts.events.empty()
@@ -74,7 +74,7 @@ def test_a_signal_that_does_not_interrupt_its_wait_still_ends_it() -> None:
 
     def signal_this_thread() -> list[str]:
         try:
-            with machine.lent("a", 60):
+            with machine.acquire("a", 60):
                 signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
                 return starts.next(2)
         finally:
@@ -100,7 +100,7 @@ def test_an_idle_one_ends_and_can_be_woken() -> None:
 def test_one_that_was_left_unusable_is_started_again() -> None:
     with running(Appliance(starts := Starts())) as machine:
         machine.choose("a")
-        with machine.lent("a", 60) as first:
+        with machine.acquire("a", 60) as first:
             first.is_usable = False
         assert starts.next(3) == ["start a", "end a", "start a"]
 
@@ -108,7 +108,7 @@ def test_one_that_was_left_unusable_is_started_again() -> None:
 def test_one_that_never_works_is_not_started_for_ever() -> None:
     with running(Appliance(Starts(is_usable=False))) as machine:
         machine.choose("a")
-        with pytest.raises(SourceGone, match="before it was used"), machine.lent("a", 60):
+        with pytest.raises(SourceGone, match="before it was used"), machine.acquire("a", 60):
             pass
 
 

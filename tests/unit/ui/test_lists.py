@@ -151,7 +151,7 @@ def test_it_says_what_it_cannot_list() -> None:
     assert "the 9 oldest backups" in found.notes[0]
 
 
-def test_a_volume_is_found_by_its_claim():
+def test_a_volume_is_found_by_its_pvc():
     made, mirrored = backup("pvc-1", 2), point("pvc-2", 2)
     made["status"]["source"]["metadata"] = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data-0"}
     mirrored["status"]["claim"] = "shop/data-1"

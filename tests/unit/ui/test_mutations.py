@@ -1,4 +1,4 @@
-"""Tests what the page can change. The scenes of tests/ui/life.py need a process of their own, whose time is simulated."""
+"""Tests what the page can change. The scenes of tests/ui/mutation_scenarios.py need a process of their own, whose time is simulated."""
 
 import json
 import subprocess
@@ -11,8 +11,8 @@ from tests.environment.paths import CLONE
 from tests.simulation.support.processes import environment
 
 
-def test_each_deed_has_its_guards_and_its_effect() -> None:
-    command = [sys.executable, "-m", "tests.ui.life"]
+def test_each_mutation_has_its_guards_and_its_effect() -> None:
+    command = [sys.executable, "-m", "tests.ui.mutation_scenarios"]
     done = subprocess.run(command, cwd=CLONE, env=environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     results = json.loads(done.stdout.splitlines()[-1])

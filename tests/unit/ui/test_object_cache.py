@@ -30,12 +30,12 @@ class CachedApiServer:
         return answer
 
 
-def collection_of(server):
+def gc_of(server):
     return KindCache(SimpleNamespace(api=server, namespace="team"), "BankCheck", everywhere=False)
 
 
 def test_it_lists_once_and_continues_at_the_last_event():
-    checks = collection_of(server := CachedApiServer())
+    checks = gc_of(server := CachedApiServer())
     server.events = [("DELETED", CHECK)]
     assert [checks.run_once(), checks.run_once()] == [RETRY_SECONDS] * 2
     assert server.requests == ["list", "watch 7", "watch 8"] and not checks.items
@@ -53,7 +53,7 @@ def test_it_lists_once_and_continues_at_the_last_event():
     ],
 )
 def test_after_an_error_it_waits_and_lists_again(monkeypatch, failing, error, is_shown, items):
-    checks, slept = collection_of(server := CachedApiServer()), []
+    checks, slept = gc_of(server := CachedApiServer()), []
     monkeypatch.setattr("time.sleep", slept.append)
     server.errors[failing] = error("no")
     assert checks.run_once() + sum(slept) == RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS * (error is Forbidden)

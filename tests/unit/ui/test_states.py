@@ -140,7 +140,7 @@ def test_a_full_bank_can_still_be_restored_from():
 def test_the_bank_of_the_cluster_depends_on_what_its_namespaces_find(evidence):
     parent = sample("ClusterBackupBank", "main", 999, {}, {"lastCheckTime": ago(3 * MINUTE)})
     parent["metadata"]["namespace"] = ""
-    objects = parent, team_bank(verdict("db"), validated_hours=4 * MINUTE), made("db", 2, claim="db")
+    objects = parent, team_bank(verdict("db"), validated_hours=4 * MINUTE), made("db", 2, pvc="db")
     assert green(lists(*objects)) == {"volumes", "backups", "banks", "clusterBanks"}
     assert green(lists(*objects, evidence)) == set()
 

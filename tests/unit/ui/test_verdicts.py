@@ -6,7 +6,7 @@ from tests.fixtures.namespace import Object
 from tests.ui.samples import ago, backup, made, policy, sample, team_bank, verdict, volume_id
 from tests.unit.ui.test_lists import lists
 
-LOOKS_GOOD = policy({"db": 2}), made("db", 2, claim="db")
+LOOKS_GOOD = policy({"db": 2}), made("db", 2, pvc="db")
 
 
 def cluster_bank(checked_hours: float) -> Object:

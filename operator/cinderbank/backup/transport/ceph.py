@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from cinderbank.backup.snapshot import ensure_snapshot
-from cinderbank.backup.steps import BackupMemory, BackupObserved, Incremental, StartTransfer
+from cinderbank.backup.steps import BackupObserved, BackupState, Incremental, StartTransfer
 from cinderbank.facts import GIB, JobAbsent, JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_UNUSABLE, CHANGE_MISSED, RbdVolume
 from cinderbank.runs import intents
@@ -32,9 +32,9 @@ class DistrustStamps(Step):
 
     message: str
 
-    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, state: BackupState) -> BackupState:
         context.records.event(CHANGE_MISSED, f"{self.message}. This backup reads the whole volume", warning=True)
-        return replace(intents.mark_done(memory, intents.TRANSFER), missed_change=self.message)
+        return replace(intents.mark_done(state, intents.TRANSFER), missed_change=self.message)
 
 
 def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -42,13 +42,13 @@ def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
 
 
 def _ceph_obstacle(o: BackupObserved) -> str:
-    if required(o.memory.source or o.source).encrypted:
+    if required(o.state.source or o.source).encrypted:
         return ENCRYPTED_OBSTACLE
     if o.request.root_disk_of:
         return "a root disk has no snapshot in Cinder"
     if o.request.snapshot_id:
         return _FOREIGN_SNAPSHOT
-    return _HAS_VOLUME if intents.find(o.memory, intents.VOLUME) else ""
+    return _HAS_VOLUME if intents.find(o.state, intents.VOLUME) else ""
 
 
 def observe_for_job(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -65,8 +65,8 @@ def observe_for_job(seen: BackupObserved, context: ReconcileContext) -> BackupOb
 
 def job_has_snapshot(o: BackupObserved) -> bool:
     """Return True if a Ceph job uses the snapshot. The job notices a deletion, so Cinder need not be polled."""
-    has_job = o.memory.transport is NAME and not isinstance(o.transfer, JobAbsent)
-    return has_job and o.memory.snapshot_taken_at is not None
+    has_job = o.state.transport is NAME and not isinstance(o.transfer, JobAbsent)
+    return has_job and o.state.snapshot_taken_at is not None
 
 
 def choose(o: BackupObserved) -> TransportChoice | None:
@@ -77,12 +77,12 @@ def prepare(o: BackupObserved) -> Step:
     snapshot = retry_missing_manifest(o) or give_up_without_keys(o) or ensure_snapshot(o)
     if isinstance(snapshot, Step):
         return snapshot
-    if snapshot.id not in o.own_snapshot_ids or snapshot.volume_id != required(o.memory.source).id:
+    if snapshot.id not in o.own_snapshot_ids or snapshot.volume_id != required(o.state.source).id:
         message = (
             f"Cinder does not show that this backup has taken snapshot {snapshot.id} of its unencrypted source volume"
         )
         return GiveUpCeph(RunWarning(CEPH_UNUSABLE, message))
-    reads_everything = o.memory.missed_change is not None or o.request.incremental is Incremental.FULL
+    reads_everything = o.state.missed_change is not None or o.request.incremental is Incremental.FULL
     return StartTransfer(
         RbdVolume(
             volume_id=snapshot.volume_id,
@@ -97,9 +97,9 @@ def prepare(o: BackupObserved) -> Step:
 def check_job(o: BackupObserved) -> Step | None:
     job = o.transfer
     if isinstance(job, JobFailed) and job.reason == CHANGE_MISSED:
-        if o.memory.missed_change is None:
+        if o.state.missed_change is None:
             return DistrustStamps(job.message)
-        if intents.is_done(o.memory, intents.TRANSFER):
+        if intents.is_done(o.state, intents.TRANSFER):
             return CancelTransfer()
     return ceph_transfer_step(o)
 

@@ -22,14 +22,14 @@ NAME = Transport.DEVICE
 def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     if _needs_ciphertext(seen):
         return seen
-    source = required(seen.memory.source)
+    source = required(seen.state.source)
     return with_attach_check(seen, context, source.availability_zone, is_needed=source.encrypted)
 
 
 def choose(o: BackupObserved) -> TransportChoice | None:
     if _needs_ciphertext(o):
         return None
-    if (source := required(o.memory.source)).encrypted:
+    if (source := required(o.state.source)).encrypted:
         require_device(o, source)
     return device_choice(o)
 
@@ -43,7 +43,7 @@ def prepare(o: BackupObserved) -> Step:
 
 
 def check_job(o: BackupObserved) -> Step | None:
-    return check_attachment(o, intents.TRANSFER, is_needed=required(o.memory.source).encrypted)
+    return check_attachment(o, intents.TRANSFER, is_needed=required(o.state.source).encrypted)
 
 
 def clean_up(o: BackupObserved) -> Step | None:
@@ -51,4 +51,4 @@ def clean_up(o: BackupObserved) -> Step | None:
 
 
 def _needs_ciphertext(o: BackupObserved) -> bool:
-    return required(o.memory.source).encrypted and o.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY
+    return required(o.state.source).encrypted and o.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY

@@ -34,30 +34,30 @@ NAME = Transport.GLANCE
 
 def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the volume's last backup, if the image format and its proof depend on it."""
-    source = required(seen.memory.source)
+    source = required(seen.state.source)
     if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
         return seen
-    previous = context.bank.previous(required(seen.memory.site), source.id)
-    return replace(seen, previous=previous, memory=plan_proof(seen, previous))
+    previous = context.bank.previous(required(seen.state.site), source.id)
+    return replace(seen, previous=previous, state=plan_proof(seen, previous))
 
 
 def choose(o: BackupObserved) -> TransportChoice:
     return (
         ENCRYPTED_AS_RAW
-        if required(o.memory.source).encrypted
+        if required(o.state.source).encrypted
         else choose_backup_format(o.request.transport, o.previous)
     )
 
 
 def prepare(o: BackupObserved) -> Step:
-    if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
+    if o.state.transport is Transport.QCOW2:  # chosen by an earlier release
         message = "an earlier release chose a qcow2 image, which backups do not read; continuing with a raw image"
         return FallBack(TransportChoice(Transport.RAW, "Qcow2NotRead", message))
     volume = extension_step(o) or read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume
-    upload = ReplaceRootImage if o.request.root_disk_of and intents.find(o.memory, intents.IMAGE) else UploadToImage
-    return upload_step(o, upload(volume, intents.image_name(required(o.memory.backup_id)), _upload_spec(o)))
+    upload = ReplaceRootImage if o.request.root_disk_of and intents.find(o.state, intents.IMAGE) else UploadToImage
+    return upload_step(o, upload(volume, intents.image_name(required(o.state.backup_id)), _upload_spec(o)))
 
 
 def check_job(o: BackupObserved) -> Step | None:
@@ -78,9 +78,9 @@ def read_image(o: BackupObserved) -> Step | None:
         return verdict
     if verdict is not None:
         return StartTransfer(image, extended=verdict)
-    if step := check_image_size(o, _upload_spec(o), image, required(o.memory.size_bytes)):
+    if step := check_image_size(o, _upload_spec(o), image, required(o.state.size_bytes)):
         return step
-    if required(o.memory.source).encryption is not None and image.encryption_key_id is None:
+    if required(o.state.source).encryption is not None and image.encryption_key_id is None:
         message = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
         raise SourceGone(message, reason="EncryptionKeyNotFound")
     return StartTransfer(image)
@@ -89,7 +89,7 @@ def read_image(o: BackupObserved) -> Step | None:
 def _upload_spec(o: BackupObserved) -> ImageUpload:
     # Nova's image may have filled the Glance quota. The retry deletes it, whereas a raw image would need even more.
     retries = 1 if o.request.root_disk_of else 0
-    chosen = required(o.memory.transport)
+    chosen = required(o.state.transport)
     return ImageUpload(
-        intents.IMAGE, intents.TRANSFER, o.request.transport, chosen, retries, may_change_to_vdi(o.memory)
+        intents.IMAGE, intents.TRANSFER, o.request.transport, chosen, retries, may_change_to_vdi(o.state)
     )

@@ -44,10 +44,10 @@ class _DoubtError(Exception):
 
 @dataclass(frozen=True)
 class AbsenceProof:
-    """One attempt to prove that the PVC `claim` has no backup. `read` reads a manifest, and raises if it cannot."""
+    """One attempt to prove that the PVC `pvc` has no backup. `read` reads a manifest, and raises if it cannot."""
 
     store: ObjectStore
-    claim: PvcKey
+    pvc: PvcKey
     read: Callable[[CommitKey], Backup]
     now: datetime
 
@@ -72,7 +72,7 @@ class AbsenceProof:
 
         def uncommitted_keys() -> Iterator[CommitKey]:
             for volume_id, ids in stored:
-                for backup_id in sorted(set(ids).difference(found.shelf(volume_id).ids)):
+                for backup_id in sorted(set(ids).difference(found.listing_of(volume_id).ids)):
                     key = CommitKey(site, backup_id, volume_id)
                     if backup_id not in found.deleted and (
                         backup_id not in running or state.has_manifest(self.store, key)
@@ -91,7 +91,7 @@ class AbsenceProof:
         if not state.has_tombstone(self.store, *key.session):
             return
         with suppress(*redundancy.DAMAGE_ERRORS):  # garbage collection has deleted it, or it was deleted as damaged
-            if self.claim in self.read(key).claims:
+            if self.pvc in self.read(key).pvcs:
                 raise _DoubtError(
                     f"backup {key.backup_id} (site {key.site}) of this PVC was deleted recently, and a newer one may"
                     " exist, because listings of this store can be stale"
@@ -121,10 +121,10 @@ class AbsenceProof:
         wanted PVC, unless the backup is void or deleted: then return None."""
         try:
             point = self.read(key)
-            if self.claim not in point.claims:
-                return point.claims
-            verb = "belongs" if point.claim == self.claim else "is of a volume that once belonged"
-            doubt = f"{point}, {verb} to PVC {'/'.join(self.claim)}"
+            if self.pvc not in point.pvcs:
+                return point.pvcs
+            verb = "belongs" if point.pvc == self.pvc else "is of a volume that once belonged"
+            doubt = f"{point}, {verb} to PVC {'/'.join(self.pvc)}"
         except CinderbankError as error:
             if state.is_store_failure(error):
                 raise

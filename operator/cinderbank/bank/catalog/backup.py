@@ -62,12 +62,12 @@ class Backup:
     """The first volume of its lineage."""
 
     # Computed once: a search reads it several times for each of thousands of backups.
-    claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
+    pvcs: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
     """The backup's PVC, and the PVC that its volume was created for."""
 
     def __post_init__(self) -> None:
         pvcs = lineage.source_pvc(self.tags, self.metadata), lineage.source_pvc({}, self.metadata)
-        object.__setattr__(self, "claims", pvcs)
+        object.__setattr__(self, "pvcs", pvcs)
         if self.run is _UNREAD_RUN:
             object.__setattr__(self, "run", read_run(self.key, self.backup_name, self.tags, read_server(self.server)))
             object.__setattr__(self, "objective", read_objective(self.tags, self.at))
@@ -121,18 +121,18 @@ class Backup:
         return self.run.id == self.key.backup_id
 
     @property
-    def claim(self) -> tuple[str, str] | None:
-        return self.claims[0]
+    def pvc(self) -> tuple[str, str] | None:
+        return self.pvcs[0]
 
     @property
-    def last_claim(self) -> tuple[str, str] | None:
+    def last_pvc(self) -> tuple[str, str] | None:
         """The backup's PVC, or else the PVC that its volume was created for."""
-        return self.claims[0] or self.claims[1]
+        return self.pvcs[0] or self.pvcs[1]
 
     @property
     def source_name(self) -> str:
         """NAMESPACE/NAME of its PVC, or else the name or the ID of its volume."""
-        return "/".join(self.claim or [self.name or self.key.volume_id])[:100]
+        return "/".join(self.pvc or [self.name or self.key.volume_id])[:100]
 
     @property
     def is_locked(self) -> bool:

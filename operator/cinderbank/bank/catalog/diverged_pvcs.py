@@ -11,7 +11,7 @@ def group_by_pvc(points: Iterable[Backup], namespace: str) -> dict[str, list[Bac
     """Return the readable backups of each PVC of a namespace. A copy under another name is another PVC."""
     found: dict[str, list[Backup]] = {}
     for own in group_by_volume(points).values():
-        pvc_namespace, name = own[0].last_claim or ("", "")
+        pvc_namespace, name = own[0].last_pvc or ("", "")
         if pvc_namespace == namespace:
             found.setdefault(name, []).extend(own)
     return found

@@ -175,7 +175,7 @@ def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
         )
     if committed is None:
         return None
-    record = committed.seal
+    record = committed.commit_record
     return CatalogEntry(
         site=key.site,
         backup_id=key.backup_id,
@@ -254,17 +254,17 @@ def count_backups(
     site: str,
     sizes: BackupSizeCache,
     keys: Keyring | None = None,
-    seals: ObjectStore | None = None,
+    commit_records: ObjectStore | None = None,
     now: datetime | None = None,
 ) -> BankCounts:
     """Count the backups of all sites and of our `site`. Raises what the store raises. Commit records never change, so
-    `sizes` caches them between calls. They are read through the store `seals`, if given: a `TimedStore` limits the
+    `sizes` caches them between calls. They are read through the store `commit_records`, if given: a `TimedStore` limits the
     time, and the next call continues there."""
     listed, is_complete = _list_keys_to_count(store, now)
     sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
     unknown = [key for key in listed if key not in sizes.known]
     batch = unknown[:MAX_READS_PER_COUNT]
-    calls = (partial(read_entry, seals or store, key) for key in batch)
+    calls = (partial(read_entry, commit_records or store, key) for key in batch)
     with closing(run_parallel(calls, READERS)) as reading, suppress(OutOfTime):
         for key, found in zip(batch, map(Future.result, reading), strict=True):
             # A commit record that cannot be read counts as a backup without stored bytes; a check reports it.

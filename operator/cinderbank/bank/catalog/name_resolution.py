@@ -56,7 +56,7 @@ def combine_fingerprints(fingerprints: Iterable[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Namesake:
-    """One of the volumes or servers that share a name, as its backups show it. `claim` is its PVC."""
+    """One of the volumes or servers that share a name, as its backups show it. `pvc` is its PVC."""
 
     site: str
     id: str
@@ -68,7 +68,7 @@ class Namesake:
     is_restored: bool
     restored_at: datetime | None
     """None also if an earlier version restored it, which recorded neither the time nor the source."""
-    claim: tuple[str, str] | None = None
+    pvc: tuple[str, str] | None = None
     bound_at: datetime | None = None
     """The last time that a backup saw it bound to the PVC."""
     volumes: frozenset[str] = frozenset()
@@ -173,11 +173,11 @@ def without_replaced(namesakes: Sequence[Namesake]) -> list[Namesake]:
     """Return the namesakes that no other has replaced. To scale, compare only those of the same lineage or PVC."""
     groups: dict[object, list[Namesake]] = {}
     for each in namesakes:
-        for shared in filter(None, (*each.origins, each.claim)):
+        for shared in filter(None, (*each.origins, each.pvc)):
             groups.setdefault(shared, []).append(each)
 
     def is_replaced(one: Namesake) -> bool:
-        for shared in (*one.origins, one.claim):
+        for shared in (*one.origins, one.pvc):
             if any(other is not one and replaces(other, one) for other in groups.get(shared, ())):
                 return True
         return False
@@ -192,7 +192,7 @@ def are_related(one: Namesake, other: Namesake) -> bool:
 
 def share_pvc(one: Namesake, other: Namesake) -> bool:
     """Return True if both had the same PVC, which has one volume at a time."""
-    return one.claim is not None and (one.site, one.claim) == (other.site, other.claim)
+    return one.pvc is not None and (one.site, one.pvc) == (other.site, other.pvc)
 
 
 def is_younger(one: Namesake, other: Namesake) -> bool:

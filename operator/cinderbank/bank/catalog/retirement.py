@@ -38,10 +38,10 @@ def activity_of_pvcs(points: Iterable[Backup]) -> dict[tuple[str, str], PvcActiv
         run = point.run
         if run.policy:
             by_run[run.policy, run.owner, run.original_id].append(point)
-        if point.claim:
-            last_backups[point.claim] = point
-        if point.claim and run.policy:
-            last_policies[point.claim] = run.policy
+        if point.pvc:
+            last_backups[point.pvc] = point
+        if point.pvc and run.policy:
+            last_policies[point.pvc] = run.policy
     runs: dict[str | None, list[_PolicyRun]] = defaultdict(list)
     for (policy, _, _), backups in by_run.items():
         runs[policy].append(_describe_run(backups))

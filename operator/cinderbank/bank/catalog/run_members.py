@@ -182,5 +182,5 @@ def _as_complete(backup: Backup, members: Iterable[Backup]) -> Backup:
 
 def _as_incomplete(backup: Backup, members: Iterable[Backup], expected: Iterable[Backup]) -> Backup:
     names = {each.source_name for each in expected} - {each.source_name for each in members}
-    missing = format_names(sorted(names), most=5) or "at least one volume"
+    missing = format_names(sorted(names), maximum=5) or "at least one volume"
     return replace(backup, run=replace(backup.run, missing=missing))

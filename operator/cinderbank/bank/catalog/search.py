@@ -111,7 +111,7 @@ def keys_around_restores(points: Iterable[Backup], listed: Mapping[VolumeKey, Vo
 
 @dataclass
 class BackupSearch:
-    """One search for a backup; call `select` once. `here` is our own site, and `recall` the cache between searches."""
+    """One search for a backup; call `select` once. `here` is our own site, and `cached` the cache between searches."""
 
     store: ObjectStore
     here: str
@@ -119,7 +119,7 @@ class BackupSearch:
     keyring: Keyring | None
     find_chunks: Callable[[CommitKey], ChunkPresence]
     now: datetime
-    recall: SearchCache | None = None
+    cached: SearchCache | None = None
     _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
     _volumes: dict[VolumeKey, VolumeListing] = field(default_factory=dict)
     _kept: dict[str, tuple[SiteListing, datetime]] = field(default_factory=dict)
@@ -150,7 +150,7 @@ class BackupSearch:
         self._pvc = selector.wanted_pvc(wanted)
         is_narrow = wanted.volume_id or wanted.volume_name or self._pvc
         # Every volume is a candidate for a wide selector, so the cache would save no request.
-        self._cache = self.recall if self.recall and is_narrow else SearchCache(lambda: self.now)
+        self._cache = self.cached if self.cached and is_narrow else SearchCache(lambda: self.now)
         self._needs_tags = not wanted.tags.keys() <= {lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG}
         self._future_id = listing.first_id(self.now + listing.MAX_ID_CLOCK_SKEW)
         self._end_id = volume_listing.END_ID if (until := self._latest_start()) is None else listing.first_id(until)
@@ -209,7 +209,7 @@ class BackupSearch:
         volume_id, listed = self.selector.volume_id, dict[VolumeKey, VolumeListing]()
         self._cache.drop_old()
         for site in [self.selector.site] if self.selector.site else list(state.list_sites(self.store)):
-            found, listed_at = self._cache.shelves(self.store, site, volume_id)
+            found, listed_at = self._cache.listings(self.store, site, volume_id)
             self._sites[site] = found
             if listed_at is not None:
                 self._kept[site] = found, listed_at
@@ -217,10 +217,12 @@ class BackupSearch:
                 listed |= {(site, each): own for each, own in found.volumes.items()}
             else:
                 listed[site, volume_id] = (
-                    refresh_volume(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
+                    refresh_volume(self.store, found, volume_id) if listed_at else found.listing_of(volume_id)
                 )
         for site, backup_id, damaged_id in damage_reports.damaged_keys(self.store, self.here):
-            if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(damaged_id).ids):
+            if site in self._sites and (
+                site in self._kept or backup_id in self._sites[site].listing_of(damaged_id).ids
+            ):
                 self._damaged.add((site, backup_id))
         self._volumes = {key: own for key, own in listed.items() if own.ids[0] and self._has_any_in_time(own)}
 
@@ -269,7 +271,7 @@ class BackupSearch:
             _map_reads(self._refresh, volumes)
             heads = self._candidates(self._read_ends(self._read_newest, volumes))
         # Volumes that have left the wanted PVC have long runs of backups that do not match: the third step reads them.
-        _map_reads(self._read_to_match, [each.volume for each in heads if self._pvc in (None, each.claim)])
+        _map_reads(self._read_to_match, [each.volume for each in heads if self._pvc in (None, each.pvc)])
         if len(heads) > 1:  # the oldest backup shows since when a volume exists, and whether it ever had the PVC
             self._read_ends(self._read_oldest, [each.volume for each in heads])
         origins = {each.origin for each in heads}
@@ -278,9 +280,9 @@ class BackupSearch:
 
     def _candidates(self, newest: Iterable[Backup | None]) -> list[Backup]:
         heads = list(filter(None, newest))
-        matching = {each.volume: each.last_claim for each in heads if selector.matches_volume(each, self.selector)}
+        matching = {each.volume: each.last_pvc for each in heads if selector.matches_volume(each, self.selector)}
         pvcs = set(matching.values()) - {None}
-        return [each for each in heads if each.volume in matching or each.last_claim in pvcs]
+        return [each for each in heads if each.volume in matching or each.last_pvc in pvcs]
 
     def _refresh(self, volume: VolumeKey) -> None:
         if cached := self._kept.get(volume[0]):
@@ -334,8 +336,8 @@ class BackupSearch:
             self._steady = {
                 each.volume
                 for each in oldest
-                if not each.unreadable and self._pvc not in each.claims
-                if all(other.claims == each.claims for other in volumes[each.volume])
+                if not each.unreadable and self._pvc not in each.pvcs
+                if all(other.pvcs == each.pvcs for other in volumes[each.volume])
                 if self._read_newest(each.volume) is not None
             }
 
@@ -379,7 +381,7 @@ class BackupSearch:
             own, is_chosen = volumes.get(volume), chosen is not None and chosen.volume == volume
             if chosen is None and volume in self._steady:
                 continue
-            if own is None or (pvc and own[0].last_claim is None and not is_chosen):
+            if own is None or (pvc and own[0].last_pvc is None and not is_chosen):
                 likely.append(self._unread_keys(stored, chosen))
             elif is_chosen or selector.matches_volume(own[0], self.selector):
                 likely.append(self._unread_keys(stored, chosen, by_commit=True))
@@ -398,7 +400,7 @@ class BackupSearch:
         chosen_id = "" if chosen is None else self._volumes[chosen.volume].order_id(chosen.key.backup_id)
         newer = stored.ids.before(chosen_id + "~") if chosen_id else 0
         for index in self._positions(stored):
-            is_late = by_commit and chosen and (stored_at := stored.sealed_at(index)) and stored_at > chosen.at
+            is_late = by_commit and chosen and (stored_at := stored.committed_at(index)) and stored_at > chosen.at
             is_newer = stored.order_id(stored.ids[index]) > chosen_id if stored.misdated else index >= newer
             if (is_newer or is_late) and (key := stored.key(index)) not in self._read:
                 yield key
@@ -449,7 +451,7 @@ class BackupSearch:
         # A false date in the ID does no harm once the store's clock has corrected it: snapshots have the cloud's time.
         is_future = stored.order_id(backup_id) >= self._future_id or point.at >= self.now + listing.MAX_ID_CLOCK_SKEW
         if is_future:
-            committed_at = stored.sealed_at(stored.ids.before(backup_id))
+            committed_at = stored.committed_at(stored.ids.before(backup_id))
             return replace(point, fault=fault, is_future=True, committed_at=committed_at)
         return replace(point, fault=fault) if fault else point
 
@@ -479,7 +481,7 @@ class BackupSearch:
                 commit = state.read_ok_commit(self.store, *key)
                 if commit is None or self._was_deleted(key):
                     self._read[key] = None
-                elif commit.seal.manifest_digest != self._unconfirmed[key]:
+                elif commit.commit_record.manifest_digest != self._unconfirmed[key]:
                     manifest = state.read_committed_manifest(
                         self.store, commit, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
                     )
@@ -495,7 +497,7 @@ class BackupSearch:
             raise _LimitReachedError
         key = CommitKey(*point.key)
         try:
-            if not (check := self.find_chunks(key)).is_whole:
+            if not (check := self.find_chunks(key)).is_intact:
                 lost = f"{check.looked} of {check.total} chunks were checked, and {check.missing} are lost"
                 self._read[key] = replace(point, fault=check.problem or lost)
         except CinderbankError as error:
@@ -516,7 +518,7 @@ class BackupSearch:
 
         def list_site(site: str) -> SiteListing:
             if site in self._kept and self.selector.volume_id:  # only the backups of that volume are up to date
-                return self._cache.shelves(store, site, None)[0]
+                return self._cache.listings(store, site, None)[0]
             return self._sites[site]
 
         def read_usable(keys: Sequence[PointKey]) -> Iterator[Backup]:

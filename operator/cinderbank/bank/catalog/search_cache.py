@@ -63,7 +63,9 @@ class SearchCache:
     run_members: dict[PointKey, Backup] = field(default_factory=dict)
     """Cached for `MAX_POINT_AGE` at a site of any size, because the dry runs of a command all read the same runs."""
 
-    def shelves(self, store: ObjectStore, site: str, volume_id: VolumeId | None) -> tuple[SiteListing, datetime | None]:
+    def listings(
+        self, store: ObjectStore, site: str, volume_id: VolumeId | None
+    ) -> tuple[SiteListing, datetime | None]:
         """Return the listing of a site, with at least the backups of `volume_id`, and its time if it is from the cache.
         A cached listing may have backups that were deleted since, and the caller must use `refresh_volume` on the
         volumes that it needs. Raises `SiteTooLargeError`, and what the store raises."""
@@ -139,7 +141,7 @@ class SearchCache:
 
 def refresh_volume(store: ObjectStore, found: SiteListing, volume_id: VolumeId) -> VolumeListing:
     """Return the backups of a volume, including those that were committed since `found` was listed."""
-    volume = found.shelf(volume_id)
+    volume = found.listing_of(volume_id)
     sessions = state.sessions_of_volume(store, found.site, volume_id).difference(volume.ids)
     for row in _list_commits(store, found.site, (each for each in sessions if each not in found.deleted)):
         if (key := layout.parse_commit_key(layout.first_copy(row.key))) and key.volume_id == volume_id:

@@ -45,19 +45,19 @@ def wanted_pvc(wanted: BackupSelector) -> tuple[str, str] | None:
     return lineage.source_pvc(wanted.tags, {})
 
 
-def has_tags(point: Backup, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
+def has_tags(point: Backup, wanted: BackupSelector, pvc: tuple[str, str] | None = None) -> bool:
     """Return True if the tags and backupName match. The backup counts as having the two tags of its PVC, even if only
-    its volume's metadata names the PVC. `claim` is a PVC to assume instead."""
+    its volume's metadata names the PVC. `pvc` is a PVC to assume instead."""
     tags = dict(point.tags)
-    if claim := claim or point.claim:
-        tags[lineage.PVC_NAMESPACE_TAG], tags[lineage.PVC_NAME_TAG] = claim
+    if pvc := pvc or point.pvc:
+        tags[lineage.PVC_NAMESPACE_TAG], tags[lineage.PVC_NAME_TAG] = pvc
     is_named = wanted.backup_name in (None, point.backup_name)
     return not point.unreadable and is_named and wanted.tags.items() <= tags.items()
 
 
 def matches_volume(newest: Backup, wanted: BackupSelector) -> bool:
     """Return True if the volume with this newest backup has the wanted name, and has or had the wanted PVC."""
-    return wanted.volume_name in (None, newest.name) and wanted_pvc(wanted) in (None, *newest.claims)
+    return wanted.volume_name in (None, newest.name) and wanted_pvc(wanted) in (None, *newest.pvcs)
 
 
 def group_by_volume(points: Iterable[Backup]) -> dict[VolumeKey, list[Backup]]:
@@ -103,7 +103,7 @@ def choose(points: Iterable[Backup], wanted: BackupSelector) -> SelectorDecision
             locked = (it for it in skipped if it.is_locked and (it.volume in ours or it.volume not in volumes))
             others = [own for volume, own in volumes.items() if volume not in ours]
             warnings = (
-                *warn_if_followed(namesake, remaining, "volume", by_claim=wanted_pvc(wanted) is not None),
+                *warn_if_followed(namesake, remaining, "volume", by_pvc=wanted_pvc(wanted) is not None),
                 *_warn_if_superseded(namesake, [own for own in others if has_tags(own[0], wanted, wanted_pvc(wanted))]),
                 *_warn_if_diverged(namesake, [own for own in volumes.values() if own[0].origin == chosen.origin]),
                 *skip_warnings((each, _skip_reason(each, chosen, wanted)) for each in skipped),
@@ -127,11 +127,11 @@ def _relevant_points(points: list[Backup], wanted: BackupSelector) -> list[Backu
     pvc = wanted_pvc(wanted)
     if pvc is None and wanted.volume_name is None:
         return points
-    near = [each for each in points if (pvc in each.claims if pvc else each.name == wanted.volume_name)]
+    near = [each for each in points if (pvc in each.pvcs if pvc else each.name == wanted.volume_name)]
     volumes = {each.volume for each in near}
-    pvcs = {one for each in points if each.volume in volumes for one in each.claims} - {None}
+    pvcs = {one for each in points if each.volume in volumes for one in each.pvcs} - {None}
     if pvcs != {pvc}:
-        volumes |= {each.volume for each in points if not pvcs.isdisjoint(each.claims)}
+        volumes |= {each.volume for each in points if not pvcs.isdisjoint(each.pvcs)}
     origins = {each.origin for each in points if each.volume in volumes}
     volumes |= {each.volume for each in points if each.unreadable or each.origin in origins}
     return [each for each in points if each.volume in volumes]
@@ -140,11 +140,11 @@ def _relevant_points(points: list[Backup], wanted: BackupSelector) -> list[Backu
 def _to_namesake(matching: Sequence[Backup], every: Sequence[Backup]) -> Namesake:
     newest = matching[0]
     times = [newest.at, min(each.at for each in every)]
-    bound = (each.at for each in matching if lineage.PVC_NAME_TAG in each.tags and each.claim == newest.last_claim)
+    bound = (each.at for each in matching if lineage.PVC_NAME_TAG in each.tags and each.pvc == newest.last_pvc)
     found = build_namesake(*newest.volume, times, {newest.key.volume_id: newest.metadata})
     owners = tuple(dict.fromkeys(each.owner for each in every if each.owner))
     states = tuple(DataState(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
-    return replace(found, claim=newest.last_claim, bound_at=next(bound, None), owners=owners, states=states)
+    return replace(found, pvc=newest.last_pvc, bound_at=next(bound, None), owners=owners, states=states)
 
 
 def group_by_lineage(points: Iterable[Backup]) -> Iterator[list[Namesake]]:
@@ -182,8 +182,8 @@ def _with_successors(namesakes: Sequence[Namesake], named: Namesake, candidates:
     """Add the volumes that were restored into the PVC of `named`, and those that have that PVC in another
     place. They have other names, such as restored-UID."""
     known = {(each.site, each.id) for each in namesakes}
-    others = [it for it in candidates if it.claim == named.claim and (it.site, it.id) not in known]
-    if named.claim is None or not others:
+    others = [it for it in candidates if it.pvc == named.pvc and (it.site, it.id) not in known]
+    if named.pvc is None or not others:
         return list(namesakes)
     every = link_lineages([*namesakes, *others])
     named = next(each for each in every if (each.site, each.id) == (named.site, named.id))
@@ -201,13 +201,13 @@ def _newer_matches(
     for point in (each for each in points if each.is_newer_than(chosen)):
         if point.unreadable:
             other = newest.get(point.volume) if pvc and point.volume not in ours else None
-            if other is None or other.last_claim in (None, pvc):
+            if other is None or other.last_pvc in (None, pvc):
                 yield point
         elif point.volume in ours and has_tags(point, wanted):
             yield point
         elif pvc and has_tags(point, wanted, pvc):
             # The PVC's own volume, or a later one, after it has left the PVC. Not an earlier one that is retained.
-            is_later = point.last_claim == pvc and point.volume not in ours and not _is_ancestor(point, chosen)
+            is_later = point.last_pvc == pvc and point.volume not in ours and not _is_ancestor(point, chosen)
             if point.volume == chosen.volume or is_later:
                 yield point
 
@@ -226,12 +226,12 @@ def _skip_reason(point: Backup, chosen: Backup, wanted: BackupSelector) -> str:
 
 
 def warn_if_followed(
-    holder: Namesake, line: Sequence[Namesake], kind: str, *, by_claim: bool = False
+    holder: Namesake, line: Sequence[Namesake], kind: str, *, by_pvc: bool = False
 ) -> Iterator[RunWarning]:
     """Warn if the volume or server `holder` took its name from another of the namesakes in `line`. Only a selection by
-    PVC (`by_claim`) proves that a restore was no copy."""
+    PVC (`by_pvc`) proves that a restore was no copy."""
     others = [
-        it for it in line if it is not holder and not (by_claim and share_pvc(holder, it) and are_related(holder, it))
+        it for it in line if it is not holder and not (by_pvc and share_pvc(holder, it) and are_related(holder, it))
     ]
     if holder.is_restored and others:
         other = max(others, key=lambda each: each.last_at)
@@ -261,7 +261,7 @@ def superseded_warnings(points: Iterable[Backup]) -> dict[VolumeKey, RunWarning]
     groups: dict[object, list[Namesake]] = {}
     for own in volumes.values():
         namesake = _to_namesake(own, own)
-        for shared in filter(None, (namesake.origins, own[0].name, namesake.claim)):
+        for shared in filter(None, (namesake.origins, own[0].name, namesake.pvc)):
             groups.setdefault(shared, []).append(namesake)
     found = {}
     for group in map(link_lineages, groups.values()):

@@ -89,7 +89,7 @@ class VolumeListing:
         """Return a text that sorts among IDs as this one would if the clock had been right."""
         if not self.misdated:
             return backup_id
-        _, started_at, _ = listing.start_rank(backup_id, self.sealed_at(self.ids.before(backup_id)), None)
+        _, started_at, _ = listing.start_rank(backup_id, self.committed_at(self.ids.before(backup_id)), None)
         return listing.first_id(started_at)[:10] + backup_id
 
     def _note_start(self, backup_id: BackupId, committed_at: datetime | None) -> None:
@@ -101,18 +101,18 @@ class VolumeListing:
         self.seconds.append(seconds)
         self._note_start(backup_id, _to_time(seconds))
 
-    def sealed_at(self, place: int) -> datetime | None:
+    def committed_at(self, place: int) -> datetime | None:
         return _to_time(self.seconds[place])
 
-    def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> VolumeListing:
-        """Return a copy with this backup, committed at `sealed_at`. Other threads may still read the original."""
+    def with_backup(self, backup_id: BackupId, committed_at: datetime | None) -> VolumeListing:
+        """Return a copy with this backup, committed at `committed_at`. Other threads may still read the original."""
         if backup_id in self.ids:
             return self
         index, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
         packed[index * ID_BYTES : index * ID_BYTES] = backup_id.encode()
-        seconds.insert(index, _to_timestamp(sealed_at))
+        seconds.insert(index, _to_timestamp(committed_at))
         copy = VolumeListing(self.site, self.volume_id, PackedIds(packed), seconds, dict(self.misdated))
-        copy._note_start(backup_id, sealed_at)
+        copy._note_start(backup_id, committed_at)
         return copy
 
 
@@ -123,7 +123,7 @@ class SiteListing:
     deleted: PackedIds = field(default_factory=PackedIds)
     """The sessions that have a tombstone."""
 
-    def shelf(self, volume_id: VolumeId) -> VolumeListing:
+    def listing_of(self, volume_id: VolumeId) -> VolumeListing:
         """Return the listing of one volume, which is empty if it has no backups."""
         return self.volumes.get(volume_id) or VolumeListing(self.site, volume_id)
 

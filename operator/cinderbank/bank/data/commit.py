@@ -65,8 +65,8 @@ def commit_backup(
     DataCorrupt (ManifestNotEncrypted when the manifest is plain although `keys` would have encrypted it), InvalidSpec
     (BankKeyMissing, BankKeyWrong) when `keys` do not decrypt the manifest."""
     existing = state.read_commit(store, *key)
-    committed_digest = existing.seal.manifest_digest if existing is not None and existing.is_ok else None
-    loaded = state.read_manifest(store, *key, keys, sealed_digest=committed_digest)
+    committed_digest = existing.commit_record.manifest_digest if existing is not None and existing.is_ok else None
+    loaded = state.read_manifest(store, *key, keys, committed_digest=committed_digest)
     if loaded is None:
         raise _session_error(key.backup_id, "its manifest is gone")
     manifest, digest = loaded
@@ -100,7 +100,7 @@ def ensure_locked(
     object now if the transfer ran too long ago, in another bucket, or before the bank had `lock`."""
     if lock is None:
         return None
-    if declared := reliable_lock(as_versioned(store), manifest, lock.least(now()), locks_new_keys=True):
+    if declared := reliable_lock(as_versioned(store), manifest, lock.minimum(now()), locks_new_keys=True):
         return declared
     backup = manifest.description
     retention, reader = (lock.of_backup(backup.volume_id, now()), BackupReader(store, backup.site, manifest, keys))
@@ -108,8 +108,8 @@ def ensure_locked(
     return DeclaredLock(retention, now(), shared, lock.days)
 
 
-def commit_record_for(manifest: Manifest, digest: str, claim: DeclaredLock | None = None) -> CommitRecord:
-    """Return the commit record, with the lock declaration `claim`. Equal arguments always give equal bytes."""
+def commit_record_for(manifest: Manifest, digest: str, pvc: DeclaredLock | None = None) -> CommitRecord:
+    """Return the commit record, with the lock declaration `pvc`. Equal arguments always give equal bytes."""
     description = manifest.description
     return CommitRecord(
         COMMIT_OK,
@@ -120,7 +120,7 @@ def commit_record_for(manifest: Manifest, digest: str, claim: DeclaredLock | Non
         description.reused_bytes,
         description.base_id,
         encrypted=manifest.hash_key is not None,
-        lock=claim,
+        lock=pvc,
     )
 
 
@@ -157,15 +157,17 @@ def _verify_commit(store: ObjectStore, key: CommitKey, digest: str) -> CommitRec
         raise _session_error(key.backup_id, "its commit record is gone")
     if not found.is_ok:
         raise _session_error(key.backup_id, "garbage collection has ended it")
-    if found.seal.manifest_digest != digest:
-        raise DataCorrupt(f"{layout.commit_record(*key)}: commits manifest {found.seal.manifest_digest}, not {digest}")
+    if found.commit_record.manifest_digest != digest:
+        raise DataCorrupt(
+            f"{layout.commit_record(*key)}: commits manifest {found.commit_record.manifest_digest}, not {digest}"
+        )
     name = layout.manifest(*key)
     body = redundancy.read(store, name, MAX_MANIFEST_BYTES, partial(_verify_manifest, key, name, digest))
     if body is None:
         raise _session_error(key.backup_id, "its manifest is gone")
     if state.has_tombstone(store, *key.session):
         raise _session_error(key.backup_id, "it was deleted in the meantime")
-    return found.seal
+    return found.commit_record
 
 
 def _session_error(backup_id: BackupId, cause: str) -> SourceGone:

@@ -97,14 +97,14 @@ def open_base(
             family = read_family(store, ref.site, key.volume_id)
         if any(ref.backup_id in record.over for record in family.records.values()):
             return None
-        manifest = state.open_manifest(store, key, None if keys is None else keys.ring)
+        manifest = state.open_manifest(store, key, None if keys is None else keys.key_ring)
         if manifest is None or state.has_tombstone(store, *key.session):
             return None
         # Hashes under different keys cannot be compared, and an encrypted backup must not reuse unencrypted chunks.
         required = geometry.chunk_bytes, None if keys is None else keys.hash_key_id
         if (manifest.geometry.chunk_bytes, manifest.hash_key) != required:
             return None
-        reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
+        reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.key_ring)
         listing = ChunkListing(store, reads_all_headers=store.has_stale_listings())
         listing.prefetch(manifest.sessions, keys)
         return BaseBackup(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
@@ -122,7 +122,7 @@ class BaseBackup:
     _damage: Damage
     _listing: ChunkListing
     unreadable: CinderbankError | None = None
-    """The error that ended `lent` early: an index part is lost or damaged."""
+    """The error that ended `reusable` early: an index part is lost or damaged."""
 
     @property
     def backup_id(self) -> BackupId:
@@ -136,7 +136,7 @@ class BaseBackup:
     def reader(self) -> BackupReader:
         return self._reader
 
-    def lent(self, read_back: ReadBack | None = None) -> Iterator[StoredChunk | None]:
+    def reusable(self, read_back: ReadBack | None = None) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
         try:
@@ -170,7 +170,7 @@ class BaseBackup:
         for each in objects:
             if self._damage.has_chunk(each.ref, each.number):
                 return None
-            if not self._listing.may_lend_object(*each, self._reader.keys):
+            if not self._listing.may_reuse_object(*each, self._reader.keys):
                 return None
         has_hashes = entry.hashes is not None and same_block_size and entry.hashes.number < self._geometry.object_count
         hashes = self.manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None

@@ -26,7 +26,7 @@ class PackCache:
     """A thread-safe LRU cache. Memory: `CACHED_FULL_PACKS` full packs, plus the packs that threads are using."""
 
     def __init__(self, chunk_bytes: int) -> None:
-        self.most_bytes = CACHED_FULL_PACKS * max_pack_bytes(chunk_bytes)
+        self.max_bytes = CACHED_FULL_PACKS * max_pack_bytes(chunk_bytes)
         self._lock = threading.Lock()
         self._futures: OrderedDict[StoredObject, Future[Pack]] = OrderedDict()
         self._in_memory: WeakValueDictionary[StoredObject, Future[Pack]] = WeakValueDictionary()
@@ -77,7 +77,7 @@ class PackCache:
                 self._in_memory.pop(pack, None)
 
     def _is_full(self) -> bool:
-        return len(self._futures) > MAX_CACHED_PACKS or sum(it.stored_bytes for it in self._futures) > self.most_bytes
+        return len(self._futures) > MAX_CACHED_PACKS or sum(it.stored_bytes for it in self._futures) > self.max_bytes
 
     def _fetch_into(self, pack: StoredObject, future: Future[Pack], fetch: FetchPack) -> None:
         try:

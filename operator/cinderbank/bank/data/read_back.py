@@ -13,7 +13,7 @@ from functools import partial
 
 from cinderbank.bank.data.pack_cache import CACHED_FULL_PACKS
 from cinderbank.bank.data.patching import max_pack_bytes
-from cinderbank.bank.data.read_back_calendar import ChunkNumbers, DueWindow, most_reads, window_since_base
+from cinderbank.bank.data.read_back_calendar import ChunkNumbers, DueWindow, max_reads, window_since_base
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import StoredChunk
 from cinderbank.bank.format.index import Entry, StoredObject, allocation_column
@@ -38,7 +38,7 @@ def _limit_to_a_quarter(window: DueWindow, base: BackupReader) -> DueWindow:
     """Return the beginning of `window` that selects at most a quarter of the data of `base`. Raises store errors."""
     # Most windows are small enough even if none of their chunks is a hole. That saves a download of the index.
     fewest_data_chunks = (base.manifest.description.data_bytes or 0) // base.geometry.chunk_bytes
-    if sum(len(window.select(chunks)) for chunks in _all_chunks(base)) <= most_reads(fewest_data_chunks):
+    if sum(len(window.select(chunks)) for chunks in _all_chunks(base)) <= max_reads(fewest_data_chunks):
         return window
     return window.limited(_data_chunks(base))
 

@@ -24,7 +24,7 @@ _MICROSECOND = timedelta(microseconds=1)
 type ChunkNumbers = npt.NDArray[np.int64]
 
 
-def most_reads(data_chunks: int) -> int:
+def max_reads(data_chunks: int) -> int:
     """Return how many chunks one backup may read: a quarter, but one also of a volume that has fewer than four."""
     return max(1, data_chunks // QUARTERS)
 
@@ -66,18 +66,18 @@ class DueWindow:
         return chunks[self._due_after_microseconds(chunks) < self._length_microseconds]
 
     def limited(self, data_chunks: Iterable[ChunkNumbers]) -> DueWindow:
-        """Return the beginning of this window that has at most `most_reads` of these chunks, which come in batches.
+        """Return the beginning of this window that has at most `max_reads` of these chunks, which come in batches.
         Takes up to 16 bytes of memory for each chunk that is due."""
         total = 0
         batches = [np.empty(0, np.int64)]
         for chunks in data_chunks:
             total += len(chunks)
             batches.append(self._due_after_microseconds(self.select(chunks)))
-        due_after, most = np.concatenate(batches), most_reads(total)
-        if len(due_after) <= most:
+        due_after, maximum = np.concatenate(batches), max_reads(total)
+        if len(due_after) <= maximum:
             return self
-        due_after.partition(most)
-        return replace(self, end=self.start + int(due_after[most]) * _MICROSECOND)
+        due_after.partition(maximum)
+        return replace(self, end=self.start + int(due_after[maximum]) * _MICROSECOND)
 
     @property
     def _length_microseconds(self) -> int:

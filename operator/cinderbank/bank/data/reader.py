@@ -52,7 +52,7 @@ def find_chunks(reader: BackupReader, *, reads_all_headers: bool = False) -> Chu
             is_suspect = has_other_size = False
             for at, (ref, number, stated_bytes) in enumerate(reader.manifest.objects(entry)):
                 stored = listing.size_of(ref, number)
-                is_present = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
+                is_present = may_be_chunk(stored, reader.geometry.max_plain_bytes(entry.index, is_pack=at > 0))
                 refusal = listing.access(ref, number, reader.keys).refusal if is_present else None
                 if isinstance(refusal, DataWithheld | InvalidSpec):
                     if refusal.reason != ARCHIVED_REASON:
@@ -100,7 +100,7 @@ class BackupReader:
         """The Object Lock that the commit record declares. Whoever has read that record sets it."""
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
-        self.lines = limiters_of(store)
+        self.limiters = limiters_of(store)
         originals = store.originals
         self._originals_reader = None if originals is None else BackupReader(originals, site, manifest, keys)
         self._decoders = compute_slots(self.geometry.chunk_bytes, MAX_DECODING_BYTES)
@@ -119,19 +119,24 @@ class BackupReader:
     ) -> BackupReader:
         """Open a backup; `volume_id` saves a LIST when it is known. Raises SourceGone (BackupNotFound) when the backup
         is not committed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
-        return cls.of_seal(store, site, backup_id, state.read_live_commit(store, site, backup_id, volume_id), keys)
+        return cls.of_commit(store, site, backup_id, state.read_live_commit(store, site, backup_id, volume_id), keys)
 
     @classmethod
-    def of_seal(
-        cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.StoredCommit | None, keys: Keyring | None
+    def of_commit(
+        cls,
+        store: ObjectStore,
+        site: str,
+        backup_id: BackupId,
+        committed: state.StoredCommit | None,
+        keys: Keyring | None,
     ) -> BackupReader:
-        """Open a backup by its commit record `sealed`, the result of `state.read_live_commit`. Raises as `open` does."""
-        if sealed is None:
+        """Open a backup by its commit record `committed`, the result of `state.read_live_commit`. Raises as `open` does."""
+        if committed is None:
             raise SourceGone(
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
             )
-        reader = cls(store, site, state.read_committed_manifest(store, sealed, keys), keys)
-        reader.lock = sealed.seal.lock
+        reader = cls(store, site, state.read_committed_manifest(store, committed, keys), keys)
+        reader.lock = committed.commit_record.lock
         return reader
 
     @property
@@ -157,7 +162,7 @@ class BackupReader:
         """Return a decoder for the chunks of this backup; use one per worker."""
         return Envelope(self._keys)
 
-    def most_chunks(self, reserved_bytes: int = 0, *, disk_slots: int = 0) -> int:
+    def max_chunks(self, reserved_bytes: int = 0, *, disk_slots: int = 0) -> int:
         """Return how many chunks a job can read at once, if it needs `reserved_bytes` for something else, and a second
         buffer for each of the `disk_slots` chunks that may access a disk."""
         chunk_bytes = self.geometry.chunk_bytes
@@ -165,7 +170,7 @@ class BackupReader:
         disk_bytes = disk_slots * chunk_bytes
         if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
             return max_chunks_in_memory(chunk_bytes, reserved_bytes + disk_bytes)
-        cache_bytes = self._packs.most_bytes
+        cache_bytes = self._packs.max_bytes
         # Chunks in flight keep packs that the cache has dropped.
         beside_cache = max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + disk_bytes + cache_bytes)
         # With a large budget, that is most of their packs: up to half a chunk for each, and a copy while it is decoded.
@@ -174,15 +179,17 @@ class BackupReader:
         with_two_buffers = max_chunks_in_memory(2 * chunk_bytes, reserved_bytes + cache_bytes)
         return max(min(beside_cache, with_own_packs), with_two_buffers)
 
-    def flight(self, least: int, reserved_bytes: int = 0, *, disk_slots: int = 0, downloads: bool = True) -> ChunkPool:
-        """Return a pool that starts with `least` chunks in flight, and grows up to `most_chunks`. Unless every chunk
+    def pool(self, minimum: int, reserved_bytes: int = 0, *, disk_slots: int = 0, downloads: bool = True) -> ChunkPool:
+        """Return a pool that starts with `minimum` chunks in flight, and grows up to `max_chunks`. Unless every chunk
         `downloads`, the store does not bound the pool, and each download needs a `download_slot`."""
-        most = self.most_chunks(reserved_bytes, disk_slots=disk_slots)
-        sources = self.lines if downloads else []
-        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most, sources=sources)
+        maximum = self.max_chunks(reserved_bytes, disk_slots=disk_slots)
+        sources = self.limiters if downloads else []
+        return ChunkPool(
+            self.limiters, self.geometry.chunk_bytes, min(minimum, max(2, maximum)), maximum, sources=sources
+        )
 
     def download_slot(self) -> AbstractContextManager[None]:
-        return self.lines[0].download_slot(self.geometry.chunk_bytes) if self.lines else nullcontext()
+        return self.limiters[0].download_slot(self.geometry.chunk_bytes) if self.limiters else nullcontext()
 
     def entries(self) -> Iterator[Entry]:
         """Yield all entries in order, with one index part in memory. If the index does not match the content hash,
@@ -234,9 +241,9 @@ class BackupReader:
             maps[first : first + len(found)] = found
         return maps
 
-    def read_ahead(self, most_bytes: int) -> None:
-        """Prefetch the index if it is a single part of at most `most_bytes`. Raises only on an outage."""
-        if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
+    def read_ahead(self, max_bytes: int) -> None:
+        """Prefetch the index if it is a single part of at most `max_bytes`. Raises only on an outage."""
+        if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= max_bytes:
             with suppress(*redundancy.DAMAGE_ERRORS):  # the next read of the index raises the error again
                 self._read_ahead[0] = self.part_body(0)
 
@@ -334,7 +341,7 @@ class BackupReader:
         return patches
 
     def _fetch_full(self, full: StoredObject, length: int) -> bytes | bytearray | None:
-        for limiter in self.lines:
+        for limiter in self.limiters:
             limiter.record_stored_share(full.stored_bytes / self.geometry.chunk_bytes)
         return self._store.get_in_ranges(full.key, chunk.max_object_bytes(length), full.stored_bytes)
 

@@ -146,7 +146,7 @@ class _Search:
         return [(manifest.key, kinship_of(manifest)) for manifest in manifests if manifest is not None]
 
     def _read_manifest(self, key: CommitKey) -> Manifest | None:
-        keyring = None if self._keys is None else self._keys.ring
+        keyring = None if self._keys is None else self._keys.key_ring
         with suppress(*redundancy.DAMAGE_ERRORS):
             read = state.read_manifest(self._store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
             return None if read is None else read[0]

@@ -60,11 +60,11 @@ class DamageRecorder:
         reason = error.reason if isinstance(error, DataCorrupt) else None
         return DataCorrupt(". ".join(filter(None, (error.message, self._advice))), reason=reason)
 
-    def flush(self, most_reports: int | None = None) -> None:
-        """Report what is new, unless `most_reports` were tried already. Threads that wait here share one report."""
+    def flush(self, max_reports: int | None = None) -> None:
+        """Report what is new, unless `max_reports` were tried already. Threads that wait here share one report."""
         with self._writing:
             with self._lock:
-                if not self._has_news or (most_reports is not None and self._reports >= most_reports):
+                if not self._has_news or (max_reports is not None and self._reports >= max_reports):
                     return
                 lost, self._has_news = Damage(), False
                 lost.add_all(self._lost)

@@ -158,7 +158,7 @@ class BackupWriter:
             self._store_index_part(complete)
             first += rest_of_part
 
-    def makes_room(self, known: StoredChunk) -> bool:
+    def try_add_sessions_of(self, known: StoredChunk) -> bool:
         """Add the sessions that this chunk needs to the manifest. Returns False, and adds none, if they do not fit."""
         with self._lock:
             return self._try_add_sessions(known.session, *(each.ref.session for each in known.packs))
@@ -172,7 +172,7 @@ class BackupWriter:
         return True
 
     def add(self, known: StoredChunk) -> None:
-        """Add the index entry of a chunk of this session, or of one for which `makes_room` was true."""
+        """Add the index entry of a chunk of this session, or of one for which `try_add_sessions_of` was true."""
         with self._lock:
             hashes = known.hashes if known.hashes and self._try_add_sessions(known.hashes.ref.session) else None
             entry = replace(
@@ -254,7 +254,7 @@ class BackupWriter:
             unread_since=unread_since,
         )
         if self.locks is not None:
-            manifest = replace(manifest, lock=self.locks.claim(manifest))
+            manifest = replace(manifest, lock=self.locks.pvc(manifest))
         key = layout.manifest(*self.session, self._volume_id)
         body = manifests.dump(manifest)
         if self.keys is not None:
@@ -364,13 +364,13 @@ class Journal:
     _source: SourceIdentity
     _keys: EnvelopeKeys | None = None
     _: KW_ONLY
-    most_entries: int = JOURNAL_ENTRIES
+    max_entries: int = JOURNAL_ENTRIES
     clock: Callable[[], float] = time.monotonic
     entry_bytes: int = ENTRY_BYTES
 
     def __post_init__(self) -> None:
-        if not 1 <= self.most_entries <= JOURNAL_ENTRIES:
-            raise BrokenInvariant(f"{self.most_entries} entries do not fit a journal object")
+        if not 1 <= self.max_entries <= JOURNAL_ENTRIES:
+            raise BrokenInvariant(f"{self.max_entries} entries do not fit a journal object")
         self._lock = threading.Lock()
         self._entries: list[Entry] = []
         self._written_at = self.clock()
@@ -381,7 +381,7 @@ class Journal:
         with self._lock:
             self._entries.append(entry)
             is_due = self.clock() - self._written_at >= JOURNAL_SECONDS
-            if len(self._entries) < self.most_entries and not is_due:
+            if len(self._entries) < self.max_entries and not is_due:
                 return
             entries, self._entries = sorted(self._entries, key=lambda each: each.index), []
             self._written_at = self.clock()
@@ -439,7 +439,7 @@ class JournalReader:
 
     def usable_at(self, index: int) -> list[StoredChunk]:
         """Return the chunks of `at` that are not lost, truncated or archived. Sends one LIST for 1000 chunks."""
-        return [each for each in self.at(index) if self._listing.may_lend_object(*each.objects[-1], self._keys)]
+        return [each for each in self.at(index) if self._listing.may_reuse_object(*each.objects[-1], self._keys)]
 
     @cached_property
     def _listing(self) -> ChunkListing:

@@ -134,9 +134,9 @@ class Envelope:
         so that it can be verified without the manifest."""
         return self.pieces(plain + digest(plain), key, holds)
 
-    def hashed(self, body: bytes, most_bytes: int, key: str, holds: EnvelopeKind) -> Buffer:
+    def hashed(self, body: bytes, max_bytes: int, key: str, holds: EnvelopeKind) -> Buffer:
         """Decode an object of `with_hash`, and verify and strip its trailing hash. Raises what `decode` raises."""
-        plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
+        plain = memoryview(self.decode(body, max_bytes, key, may_be_less=True, holds=holds))
         if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
             raise DataCorrupt(f"{key}: does not match the hash at its end")
         return plain[:-HASH_BYTES]

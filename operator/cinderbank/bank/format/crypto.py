@@ -78,10 +78,10 @@ class DataKey:
         """Return ciphertext and tag. `nonce` must be random; `object_key` is the object's key in the bank."""
         return self._cipher(object_key).encrypt(nonce, plain, self._aad(header, object_key))
 
-    def decrypt(self, sealed: Buffer, header: bytes, nonce: bytes, object_key: str) -> bytes | None:
-        """Decrypt the ciphertext `sealed`. Return None if the key, header, bank, object key or any bit differs."""
+    def decrypt(self, encrypted: Buffer, header: bytes, nonce: bytes, object_key: str) -> bytes | None:
+        """Decrypt the ciphertext `encrypted`. Return None if the key, header, bank, object key or any bit differs."""
         try:
-            return self._cipher(object_key).decrypt(nonce, sealed, self._aad(header, object_key))
+            return self._cipher(object_key).decrypt(nonce, encrypted, self._aad(header, object_key))
         except InvalidTag:
             return None
 

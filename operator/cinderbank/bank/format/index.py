@@ -75,7 +75,7 @@ class Geometry:
     def chunk_length(self, index: int) -> int:
         return min(self.chunk_bytes, self.size_bytes - index * self.chunk_bytes)
 
-    def most_plain_bytes(self, index: int, *, is_pack: bool) -> int:
+    def max_plain_bytes(self, index: int, *, is_pack: bool) -> int:
         """Return the greatest plain size of this chunk's full object, or of one of its packs."""
         return self.chunk_bytes if is_pack else self.chunk_length(index)
 

@@ -91,9 +91,9 @@ def encode_pack(envelope: Envelope, patches: Sequence[Patch], key: str) -> Body:
     return envelope.with_hash(b"".join(piece for each in parts for piece in each), key, EnvelopeKind.PATCHES)
 
 
-def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> dict[int, Patch]:
-    """Return the patches by the number of their chunk. `most_bytes` is the chunk size. Raises as `Envelope.decode`."""
-    rest = memoryview(envelope.hashed(body, most_bytes, key, EnvelopeKind.PATCHES))
+def decode_pack(envelope: Envelope, body: bytes, max_bytes: int, key: str) -> dict[int, Patch]:
+    """Return the patches by the number of their chunk. `max_bytes` is the chunk size. Raises as `Envelope.decode`."""
+    rest = memoryview(envelope.hashed(body, max_bytes, key, EnvelopeKind.PATCHES))
     patches: dict[int, Patch] = {}
 
     def take(length: int) -> bytes:

@@ -201,14 +201,14 @@ class Fields:
             raise self.bad(name, f"not a list of at most {max_items}")
         return value
 
-    def objects(self, name: str, most: int) -> list[Fields]:
-        value = self._get_list(name, most)
+    def objects(self, name: str, maximum: int) -> list[Fields]:
+        value = self._get_list(name, maximum)
         if not all(isinstance(item, dict) for item in value):
             raise self.bad(name, "holds an element that is not an object")
         return [Fields(item, f"{self.where}: {name}[{i}]") for i, item in enumerate(value)]
 
-    def texts(self, name: str, most: int = 64) -> tuple[str, ...]:
-        value = self._get_list(name, most)
+    def texts(self, name: str, maximum: int = 64) -> tuple[str, ...]:
+        value = self._get_list(name, maximum)
         if not all(isinstance(item, str) and len(item) <= MAX_TEXT_CHARS for item in value):
             raise self.bad(name, "holds an element that is not a short string")
         return tuple(value)

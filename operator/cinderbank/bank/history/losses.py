@@ -60,17 +60,17 @@ NO_LOSS = ObjectLoss(NEVER)
 
 @dataclass(frozen=True, slots=True)
 class BackupHistory:
-    """When a backup was committed (`sealed_at`), and when it was first damaged or deleted (`hit_at`)."""
+    """When a backup was committed (`committed_at`), and when it was first damaged or deleted (`hit_at`)."""
 
     key: CommitKey
-    sealed_at: datetime
+    committed_at: datetime
     locked_until: datetime | None
     fate: BackupIntegrity
     hit_at: datetime | None = None
     object_key: str = ""
     """The first object that was affected."""
     until: datetime | None = None
-    """A view of the bank can restore it from `sealed_at` until before this time. None: without an end."""
+    """A view of the bank can restore it from `committed_at` until before this time. None: without an end."""
     problem: str = ""
     """Why it is unreadable."""
 
@@ -81,14 +81,14 @@ class BackupHistory:
             return None
         # If `until` is None, the damage happened before the commit.
         end = (
-            min(self.until, self.sealed_at + COMMIT_SETTLE_TIME)
+            min(self.until, self.committed_at + COMMIT_SETTLE_TIME)
             if self.until
-            else self.sealed_at + timedelta(seconds=1)
+            else self.committed_at + timedelta(seconds=1)
         )
-        return last_time_before(end, self.sealed_at)
+        return last_time_before(end, self.committed_at)
 
-    def is_whole_at(self, moment: datetime) -> bool:
-        return not self.problem and self.sealed_at <= moment and (self.until is None or moment < self.until)
+    def is_intact_at(self, moment: datetime) -> bool:
+        return not self.problem and self.committed_at <= moment and (self.until is None or moment < self.until)
 
 
 def last_time_before(end: datetime, start: datetime) -> datetime | None:
@@ -105,13 +105,13 @@ def first_damaged_backup(lives: Iterable[BackupHistory]) -> BackupHistory | None
 def best_recovery_time(lives: Sequence[BackupHistory], before: datetime | None = None) -> datetime | None:
     """Return the time at which to open the bank: soon after the newest backup, or the newest one `before` a time, and
     before the next loss, which may be an attacker's deletion. None if the bank as it is now is as good."""
-    usable = [it for it in lives if it.is_whole_at(it.sealed_at) and not (before and it.sealed_at >= before)]
+    usable = [it for it in lives if it.is_intact_at(it.committed_at) and not (before and it.committed_at >= before)]
     if not usable:
         return None
-    newest = max(usable, key=lambda it: it.sealed_at)
-    ends = [it.until for it in lives if it.until and it.until > newest.sealed_at]
+    newest = max(usable, key=lambda it: it.committed_at)
+    ends = [it.until for it in lives if it.until and it.until > newest.committed_at]
     return (
-        last_time_before(min(*ends, newest.sealed_at + COMMIT_SETTLE_TIME), newest.sealed_at)
+        last_time_before(min(*ends, newest.committed_at + COMMIT_SETTLE_TIME), newest.committed_at)
         if ends
         else newest.whole_at
     )
@@ -206,13 +206,13 @@ class BankHistory:
                 return state.read_live_commit(view, *key) is not None and state.has_manifest(view, key)
             return False
 
-        return [backup for backup in newest if not (backup.is_whole_at(at) and is_shown(backup.key))]
+        return [backup for backup in newest if not (backup.is_intact_at(at) and is_shown(backup.key))]
 
     def _read_commit(self, key: CommitKey) -> tuple[datetime, CommitRecord] | None:
         """Return the time and the content of the original commit record; None if no copy is readable and OK."""
         for version in filter(None, map(self._originals.version, redundancy.both_keys(layout.commit_record(*key)))):
-            if (commit := self._originals.seal_of(version)) is not None and commit.state == COMMIT_OK:
-                return self._originals.sealed_at(version, commit), commit
+            if (commit := self._originals.commit_record_of(version)) is not None and commit.state == COMMIT_OK:
+                return self._originals.committed_at(version, commit), commit
         return None
 
     def _trace_backup(self, key: CommitKey, committed_at: datetime, commit: CommitRecord) -> BackupHistory:
@@ -250,7 +250,7 @@ class BankHistory:
         return history(integrity, _to_datetime(first.seconds), first.key, _to_datetime(end.seconds))
 
     def _open_reader(self, key: CommitKey, commit: CommitRecord) -> BackupReader:
-        open_with = partial(BackupReader.of_seal, self._originals, *key.session, state.StoredCommit(key, commit))
+        open_with = partial(BackupReader.of_commit, self._originals, *key.session, state.StoredCommit(key, commit))
         for keyring in self._keyrings[:-1]:
             with suppress(DataCorrupt, InvalidSpec):
                 return open_with(keyring)
@@ -270,7 +270,7 @@ class BankHistory:
 
     def _name_same_manifest(self, *versions: Version) -> bool:
         """Compare two versions of a commit record by their manifest, since a repaired one may declare another lock."""
-        one, other = map(self._originals.seal_of, versions)
+        one, other = map(self._originals.commit_record_of, versions)
         return one is not None and other is not None and one.manifest_digest == other.manifest_digest
 
     def _wrap_same_key(self, data_key_id: str, kek: KeyEncryptionKey, *versions: Version) -> bool:

@@ -189,15 +189,15 @@ class FirstVersionView(VersionView):
         written, created = self._header_times
         return self.inner.moves_times or written > at or created is None or written > created + MAX_S3_CLOCK_SKEW
 
-    def seal_of(self, version: Version) -> CommitRecord | None:
+    def commit_record_of(self, version: Version) -> CommitRecord | None:
         """Read a version of a commit record; None if it is unreadable."""
         with suppress(*redundancy.DAMAGE_ERRORS):
             return CommitRecord.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
         return None
 
-    def sealed_at(self, version: Version, seal: CommitRecord | None) -> datetime:
+    def committed_at(self, version: Version, commit_record: CommitRecord | None) -> datetime:
         """Return when a commit record was first written; by its declared lock if the store has changed its time."""
-        lock = seal.lock if seal else None
+        lock = commit_record.lock if commit_record else None
         if (
             lock is None
             or lock.since >= version.last_modified
@@ -272,7 +272,7 @@ class PointInTimeStore(VersionView):
         for first in filter(None, (oldest_version(versions) for _, versions in islice(listed, 4))):
             if first.last_modified <= self.at:
                 return True
-            commit = self.originals.seal_of(first)
+            commit = self.originals.commit_record_of(first)
             if commit and commit.lock and commit.lock.since <= self.at:
                 return True
         return False

@@ -38,7 +38,7 @@ class LegacyDeletions:
     def is_record_due(self, site: str, deleted: Set[BackupId]) -> bool:
         """Return False while version 0.1.0 may still run at this site. It frees its own chunks, and would invalidate a
         deletion record: it deletes members of `live`, and later their tombstones."""
-        tombstones = self._inventory.tombs
+        tombstones = self._inventory.tombstones
         if not all(self._is_old(tombstones[SessionRef(site, each)]) for each in deleted):
             return False
         if site not in self._may_run_at_site:
@@ -50,9 +50,15 @@ class LegacyDeletions:
         """Return a session that may be a backup of this volume, but that a new deletion record would omit because only
         its commit record or its chunks remain."""
         known = self._inventory
-        described = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
+        described = (
+            {key.session for key in (*known.parts, *known.commit_records)}
+            | known.tombstones.keys()
+            | known.intents.keys()
+        )
         unknown = {each.backup_id for each in known.sessions - described if each.site == volume[0]}
-        bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if known.family_of(key) == volume}
+        bare = {
+            key.backup_id for key in known.commit_records.keys() - known.parts.keys() if known.family_of(key) == volume
+        }
         return min(unknown | existing(volume, bare), default=None)
 
     def _is_legacy(self, session: SessionRef) -> bool:
@@ -70,7 +76,7 @@ def deletions_to_record(
     site = volume[0]
     legacy = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is None}
     legacy -= {key.backup_id for key in known.voided if key.site == site}
-    keys = (known.key(volume, each) for each in inactive if (site, each) not in known.tombs)
+    keys = (known.key(volume, each) for each in inactive if (site, each) not in known.tombstones)
     return legacy if legacy and any(state.has_manifest(store, key) for key in keys) else set()
 
 

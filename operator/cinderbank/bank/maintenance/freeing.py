@@ -51,8 +51,8 @@ def free_space(
         return True
     known = inventory.list_for_deletion(store, deleted)
     known.committed_manifests = {manifest.key: manifest for manifest in already_read}
-    without_tombstone = {key for key in deleted if key.session not in known.tombs}
-    known.tombs |= dict.fromkeys((key.session for key in without_tombstone), None)
+    without_tombstone = {key for key in deleted if key.session not in known.tombstones}
+    known.tombstones |= dict.fromkeys((key.session for key in without_tombstone), None)
     by_family: dict[Volume, list[CommitKey]] = {}
     for key in sorted(deleted):
         by_family.setdefault(known.family_of(key), []).append(key)
@@ -63,7 +63,7 @@ def free_space(
         return True
     remaining: dict[Volume, list[CommitKey]] = {volume: [] for volume in by_family}
     for key in sorted(known.parts):
-        if key.session not in known.tombs:
+        if key.session not in known.tombstones:
             remaining[known.family_of(key)].append(key)
     sweeper = Sweeper(store)
     sweeps = [
@@ -72,7 +72,7 @@ def free_space(
     ]
     scans = zip(sweeps, map_parallel(_FamilySweep.scan, sweeps, PARALLEL_SCANS), strict=True)
     scanned = [(sweep, needs) for sweep, needs in scans if needs is not None]
-    tombstones = {session.backup_id for session in known.tombs}
+    tombstones = {session.backup_id for session in known.tombstones}
     compare_with_site(store, keys, known, site, [needs for _, needs in scanned], tombstones)
     finished = map_parallel(lambda each: each[0].run(each[1]), scanned, PARALLEL_SWEEPS)
     if sweeper.refused:
@@ -85,14 +85,16 @@ def free_space(
     return all(finished)
 
 
-def _has_many_other_backups(store: ObjectStore, known: BankInventory, families: Collection[Volume], most: int) -> bool:
-    """Return True if the site of these families has more than `most` backups outside of them."""
+def _has_many_other_backups(
+    store: ObjectStore, known: BankInventory, families: Collection[Volume], maximum: int
+) -> bool:
+    """Return True if the site of these families has more than `maximum` backups outside of them."""
     site, _ = next(iter(families))
     # Only a committed backup has the second copy.
     rows = store.list_keys(layout.second_copy(layout.folder(site, "seals")))
     keys = filter(None, (layout.parse_commit_key(layout.first_copy(row.key)) for row in rows))
     others = (key for key in keys if known.family_of(key) not in families)
-    return next(islice(others, most, None), None) is not None
+    return next(islice(others, maximum, None), None) is not None
 
 
 @dataclass(eq=False, repr=False)
@@ -146,8 +148,8 @@ class _FamilySweep:
 
     def run(self, needs: ChunkReferences) -> bool:
         """Delete what is not needed. Return False if the plan was full, so that chunks remain."""
-        most_chunks = BATCHES_PER_CALL * MAX_DELETE_KEYS * min(len(self._deleted), BATCHES_PER_CALL)
-        planner = SweepPlanner(self._store, self._known, self._keys, most_chunks, counts_all=False)
+        max_chunks = BATCHES_PER_CALL * MAX_DELETE_KEYS * min(len(self._deleted), BATCHES_PER_CALL)
+        planner = SweepPlanner(self._store, self._known, self._keys, max_chunks, counts_all=False)
         planner.add(self._volume, [key.backup_id for key in self._deleted], needs)
         if needs.kept or not self._still_have_tombstones():
             return True
@@ -169,7 +171,7 @@ class _FamilySweep:
 
     def _delete_metadata(self, swept: Sequence[CommitKey]) -> bool:
         """Do for these backups what `Sweeper.delete_metadata` does for one. Return False if the store refuses any part."""
-        renewed = list(compress(swept, map_parallel(self._sweeper.renew_tomb, swept, PARALLEL_MARKERS)))
+        renewed = list(compress(swept, map_parallel(self._sweeper.renew_tombstone, swept, PARALLEL_MARKERS)))
         if not renewed or not self._sweeper.delete_commit_records(renewed):
             return False
         return self._sweeper.delete(inventory.list_descriptions(self._store, renewed)) and len(renewed) == len(swept)
@@ -177,10 +179,10 @@ class _FamilySweep:
     def _delete_spent_records(self, needs: ChunkReferences, plan: SweepPlan) -> None:
         """Delete the deletion records if no backup in their `over` has objects. Garbage collection checks long lists."""
         site = self._volume[0]
-        records = self._known.rolls.get(self._volume, {})
+        records = self._known.deletion_records.get(self._volume, {})
         others = needs.over - {key.backup_id for key in self._deleted}
         # Another deleted backup that is pinned may have a manifest and no chunks.
-        if not records or plan.borrowed or any(self._known.key(self._volume, it) in self._known.parts for it in others):
+        if not records or plan.reused or any(self._known.key(self._volume, it) in self._known.parts for it in others):
             return
         prefixes = [layout.session_chunks_prefix(site, each) for each in sorted(needs.over | needs.undeleted)]
         if len(prefixes) > self._scaled(MAX_SESSIONS_TO_LIST):

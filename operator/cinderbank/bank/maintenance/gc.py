@@ -63,7 +63,7 @@ class GcRules:
     dead_after: timedelta = DEAD_AFTER
     """A session without a heartbeat for this time is ended. Measured by the store's clock."""
     ended_kept: timedelta = ENDED_SESSION_RETENTION
-    tombs_kept: timedelta = timedelta(days=30)
+    tombstones_kept: timedelta = timedelta(days=30)
     """How long a tombstone is kept after the last data was deleted: longer than any request can be delayed."""
 
 
@@ -112,14 +112,14 @@ class GcReport:
     """Dead sessions that were not ended because the store ignores If-None-Match, is full, or denies access."""
     mended_copies: int = 0
     """The number of repaired copies of metadata objects."""
-    unsealed_backups: int = 0
+    uncommitted_backups: int = 0
     """Dead sessions that have a manifest: `cinderbank bank repair` can make them backups."""
     unknown_sessions: int = 0
     """Sessions with chunks but without any object that describes them; kept."""
     delete_percent: float = 0.0
     chunks_seen: int = 0
     live_backups: int = 0
-    removed_tombs: int = 0
+    removed_tombstones: int = 0
     refused_deletes: dict[str, int] = field(default_factory=dict)
     """The number of deletions that the store refused, by its error code: an object lock, a policy."""
     refused_example: str = ""
@@ -209,7 +209,9 @@ class GarbageCollector:
             self._remove_tombstones(known)
 
     def _compare_with_sites(self, known: BankInventory, scanned: dict[Volume, ChunkReferences]) -> None:
-        tombstones = stale_listings.settled_tombstones(known, self._now) if self._has_stale_listings else known.tombs
+        tombstones = (
+            stale_listings.settled_tombstones(known, self._now) if self._has_stale_listings else known.tombstones
+        )
         for site, volumes in groupby(sorted(scanned), key=lambda volume: volume[0]):
             deleted = {session.backup_id for session in tombstones if session.site == site}
             compare_with_site(self._store, self._keys, known, site, [scanned[each] for each in volumes], deleted)
@@ -228,7 +230,7 @@ class GarbageCollector:
     ) -> None:
         """Count a volume's live backups. If its chunks are kept, report why, or only log a temporary reason."""
         report = self.report
-        report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
+        report.live_backups += sum(backup.is_committed for backup in needs.live.values())
         report.deferred_backups += len(needs.deferred & sessions)
         if needs.kept == RECORD_NOT_DUE:
             log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
@@ -246,12 +248,12 @@ class GarbageCollector:
         """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
         then contradict each other, which looks like a loss. It decides only what is reported, not what is deleted."""
         site, volume_id = volume
-        records = known.rolls.get(volume, {})
+        records = known.deletion_records.get(volume, {})
         members = sessions.union(*(record.live for record in records.values()))
         for backup_id, put_at in state.list_tombstones(self._store, site):
             if backup_id not in members:
                 continue
-            if SessionRef(site, backup_id) not in known.tombs:
+            if SessionRef(site, backup_id) not in known.tombstones:
                 return True
             if put_at is not None and not is_older(put_at, MAX_DELETION_TIME, self._now):
                 with suppress(DataCorrupt):
@@ -280,7 +282,7 @@ class GarbageCollector:
         reopened by a suspended writer, and new backups may have reused chunks that the plan would delete."""
         began = self._now
         self._read_store_clock()
-        if is_older(began, self._rules.tombs_kept / 2, self._now):
+        if is_older(began, self._rules.tombstones_kept / 2, self._now):
             raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
         if self._has_stale_listings and is_older(began, MAX_PLANNING_TIME, self._now):
             # Another collector may have deleted the only objects that led to a backup which our listings omit (S5).
@@ -340,7 +342,7 @@ class GarbageCollector:
         """Write a VOID commit record; return False if the session was committed first, or must be kept. The write is
         create-only, so a suspended collector cannot void a backup. A writer that still runs only fails to commit."""
         if self._store.head(layout.manifest(*key)) is not None:
-            self.report.unsealed_backups += 1
+            self.report.uncommitted_backups += 1
             return False
         if not self._conditional_put:
             self.report.kept_dead_sessions += 1
@@ -379,7 +381,7 @@ class GarbageCollector:
     def _count_deferred_chunks(self, plan: SweepPlan, known: BankInventory) -> int:
         """Count the planned chunks that their own backup's deletion would have freed in a smaller site, or with current
         listings. No share limits a deletion."""
-        backups = Counter(key.site for key in known.seals)
+        backups = Counter(key.site for key in known.commit_records)
         count = 0
         for garbage in plan.deletable.values():
             is_deferred = self._has_stale_listings or backups[garbage.key.site] > MAX_OTHER_BACKUPS
@@ -410,15 +412,15 @@ class GarbageCollector:
         sweeper.delete(first_format.second_copies(self._store, known))
         freed = {volume: needs for volume, needs in scanned.items() if not needs.kept}
         unfinished |= self._delete_metadata(known, plan, freed, unfinished, sweeper)
-        kept = plan.borrowed | unfinished
+        kept = plan.reused | unfinished
         for volume, needs in freed.items():
             kept.update(SessionRef(volume[0], each) for each in needs.deferred)
             for key in stale_listings.find_lost_tombstones(self._store, known, volume, needs):
-                sweeper.renew_tomb(key)
+                sweeper.renew_tombstone(key)
         map_parallel(lambda volume: self._update_deletion_records(known, volume, freed[volume], kept), freed)
         # Nothing at all is left of these volumes.
-        gone = sorted(known.rolls.keys() - scanned.keys())
-        map_parallel(lambda volume: redundancy.delete(self._store, known.rolls[volume]), gone)
+        gone = sorted(known.deletion_records.keys() - scanned.keys())
+        map_parallel(lambda volume: redundancy.delete(self._store, known.deletion_records[volume]), gone)
         report = self.report
         report.freed_objects, report.freed_bytes = sweeper.deleted, freed_bytes
         report.refused_deletes = dict(sweeper.refused)
@@ -438,11 +440,11 @@ class GarbageCollector:
         def clear(key: CommitKey) -> bool:
             if key.backup_id in known.pinned(known.family_of(key)) or known.is_open(key.session):
                 return False
-            is_described = key in known.parts or key in known.seals
-            if self._has_stale_listings and key.session in plan.borrowed:
+            is_described = key in known.parts or key in known.commit_records
+            if self._has_stale_listings and key.session in plan.reused:
                 # A renewed tombstone would not be settled any more. It is renewed when the last chunk is deleted.
                 return not is_described or sweeper.delete_description(key)
-            return sweeper.delete_metadata(key) if is_described else sweeper.renew_tomb(self._with_own_volume(key))
+            return sweeper.delete_metadata(key) if is_described else sweeper.renew_tombstone(self._with_own_volume(key))
 
         over = (known.key(volume, each) for volume, needs in freed.items() for each in sorted(needs.over))
         keys = [
@@ -466,7 +468,7 @@ class GarbageCollector:
         """Remove fully freed backups (those not in `kept`) from a volume's deletion records, and delete a record
         whose `over` becomes empty. Add undeleted backups to `live`, so that they are also kept by earlier versions, and
         if their commit records get lost."""
-        for name, record in known.rolls.get(volume, {}).items():
+        for name, record in known.deletion_records.get(volume, {}).items():
             live = record.live | needs.undeleted if needs.remaining is None else needs.remaining
             still_stored = {each for each in record.over if SessionRef(volume[0], each) in kept}
             updated = DeletionRecord(live, record.over & (still_stored | (live - needs.over)))
@@ -490,17 +492,17 @@ class GarbageCollector:
         # A deletion record that has a deleted backup in `live` could never be used without that backup's tombstone.
         waited_for = {
             SessionRef(site, backup_id)
-            for (site, _), records in known.rolls.items()
+            for (site, _), records in known.deletion_records.items()
             for record in records.values()
             for backup_id in record.live
         }
         old = {
             session
-            for session, put_at in known.tombs.items()
-            if is_older(put_at, self._rules.tombs_kept, self._now)
+            for session, put_at in known.tombstones.items()
+            if is_older(put_at, self._rules.tombstones_kept, self._now)
             and not (session in known.sessions or session in waited_for or known.is_open(session))
         }
-        for key in known.seals:
+        for key in known.commit_records:
             if key.session in old and state.has_ok_commit(self._store, key):
                 # This commit record arrived after all other objects were deleted: keep the tombstone another period.
                 Sweeper(self._store).delete_metadata(key)
@@ -509,4 +511,4 @@ class GarbageCollector:
         # By site: a store may refuse a whole request for one key of another site.
         for _, sessions in groupby(sorted(old), key=lambda session: session.site):
             sweeper.delete(layout.tombstone(*session) for session in sessions)
-        self.report.removed_tombs = sweeper.deleted
+        self.report.removed_tombstones = sweeper.deleted

@@ -71,7 +71,7 @@ class SharedSessions:
                     strangers[other] = min(user, strangers.get(other, user))
             for other, user in sorted(strangers.items()):
                 link = Link(site, volume_id, other)
-                if self._is_lost(link, known.seals.get(user), now):
+                if self._is_lost(link, known.commit_records.get(user), now):
                     yield link, user
 
     def _is_lost(self, link: Link, committed_at: datetime | None, now: datetime) -> bool:

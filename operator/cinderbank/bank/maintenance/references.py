@@ -49,7 +49,7 @@ class LiveBackup:
     parts: tuple[PartRef, ...]
     sessions: tuple[SessionRef, ...]
     hash_key: str | None
-    is_sealed: bool
+    is_committed: bool
     """False while it is being written, and when its commit record is lost, damaged or was not read."""
 
     @classmethod
@@ -165,7 +165,7 @@ class ChunkReferences:
     """Why the chunks of deleted backups must be kept; empty when they may be deleted."""
     undeleted: set[BackupId] = field(default_factory=set)
     """Backups that exist despite a deletion record: their objects were brought back without the tombstone."""
-    unrolled: set[BackupId] = field(default_factory=set)
+    unrecorded: set[BackupId] = field(default_factory=set)
     """Sessions that version 0.1.0 has deleted or discarded, and that no deletion record lists as deleted."""
     deferred: set[BackupId] = field(default_factory=set)
     """Deleted backups that are kept for now, because listings can be stale (`bank.maintenance.stale_listings`)."""
@@ -197,7 +197,7 @@ class ReferenceScanner:
     def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> ChunkReferences:
         """Classify the sessions of a family. `sessions` are those that have stored objects. Raises Unsupported for an
         object of a newer version, InvalidSpec for one whose key is missing here."""
-        return self._scan(volume, set(sessions), list(self._inventory.rolls.get(volume, {}).values()))
+        return self._scan(volume, set(sessions), list(self._inventory.deletion_records.get(volume, {}).values()))
 
     def _scan(
         self,
@@ -213,7 +213,7 @@ class ReferenceScanner:
 
         pinned = self._inventory.pinned(volume)
         members = _union(record.live for record in records)
-        deleted_members = {each for each in members if SessionRef(volume[0], each) in self._inventory.tombs}
+        deleted_members = {each for each in members if SessionRef(volume[0], each) in self._inventory.tombstones}
         relevant = stored | members | pinned
         # A deleted backup needs nothing, unless a running backup or restore has pinned it.
         unneeded = (waiting | refs.ended | deleted_members) - pinned - also_needed
@@ -255,11 +255,11 @@ class ReferenceScanner:
         recorded = _union(record.deleted for record in records)
 
         members = _union(record.live for record in stored_records)
-        refs.unrolled = self._legacy.among(volume, ((stored - recorded) | members) - self._deleting)
-        if refs.unrolled:
-            records += self._make_legacy_records(volume, refs.unrolled, reasons)
+        refs.unrecorded = self._legacy.among(volume, ((stored - recorded) | members) - self._deleting)
+        if refs.unrecorded:
+            records += self._make_legacy_records(volume, refs.unrecorded, reasons)
 
-        waiting = stored & (recorded | refs.unrolled)
+        waiting = stored & (recorded | refs.unrecorded)
         if unrecorded := {each for each in stored & self._deleting if each not in waiting}:
             # A full store had no space for their record.
             waiting |= unrecorded
@@ -283,7 +283,7 @@ class ReferenceScanner:
     def _existing_backups(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
         """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
         keys = (self._inventory.key(volume, each) for each in sorted(sessions - self._deleting))
-        tombstones = self._inventory.tombs
+        tombstones = self._inventory.tombstones
         return {key.backup_id for key in keys if key.session not in tombstones and state.exists(self._store, key)}
 
     def _read_manifests(self, volume: Volume, ids: Iterable[BackupId], refs: ChunkReferences) -> dict[BackupId, str]:
@@ -305,9 +305,9 @@ class ReferenceScanner:
         with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid commit record
             commit = state.read_commit(self._store, *key)
             if commit is not None and commit.is_ok:
-                digest = commit.seal.manifest_digest
+                digest = commit.commit_record.manifest_digest
         try:
-            read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
+            read = state.read_manifest(self._store, *key, self._keys, committed_digest=digest)
         except DataCorrupt as error:
             return with_recovery_hint(error, *key.session)
         except InvalidSpec as error:
@@ -337,7 +337,7 @@ class ReferenceScanner:
         """Return a deletion record for a deletion that has written none. Return none, and append to `reasons`, if
         another process may still be running that deletion, or has written a record that is missing here."""
         tombstone = self._read_tombstone(key)
-        put_at = self._inventory.tombs.get(key.session)
+        put_at = self._inventory.tombstones.get(key.session)
         if tombstone is None or tombstone.cause in (None, TombstoneCause.DELETED):
             reasons.append(_lost_record_message((key.site, key.volume_id), key.backup_id))
             return []
@@ -361,7 +361,9 @@ class ReferenceScanner:
         if self.finishes:
             try:
                 written = write_deletion_records(self._store, keys, marked=keys[:1])
-                self._inventory.rolls.setdefault(volume, {}).update((each.name, each.record) for each in written)
+                self._inventory.deletion_records.setdefault(volume, {}).update(
+                    (each.name, each.record) for each in written
+                )
                 return [each.record for each in written]
             except (StoreFull, Forbidden) as error:
                 log.info("a deletion record could not be written: %s", error.message)
@@ -383,12 +385,12 @@ class ReferenceScanner:
     def _classify_session(self, key: CommitKey, refs: ChunkReferences) -> None:
         """Add a session that was not deleted to `refs.committed` or `refs.ended` if its commit record is old."""
         known, session = self._inventory, key.backup_id
-        if known.is_open(key.session) or key not in known.seals:
+        if known.is_open(key.session) or key not in known.commit_records:
             return
         if session in refs.live:
-            if refs.live[session].is_sealed and self._is_old(known.seals[key]):
+            if refs.live[session].is_committed and self._is_old(known.commit_records[key]):
                 refs.committed.add(session)
-        elif self._is_old(known.seals[key]) and self._is_void(key):
+        elif self._is_old(known.commit_records[key]) and self._is_void(key):
             refs.ended.add(session)
 
     def _is_void(self, key: CommitKey) -> bool:
@@ -415,7 +417,7 @@ class ReferenceScanner:
                 if self._was_discarded(key):
                     continue
                 # A later deletion record replaces this one.
-                return RECORD_NOT_DUE if session in refs.unrolled else _lost_record_message(volume, session)
+                return RECORD_NOT_DUE if session in refs.unrecorded else _lost_record_message(volume, session)
             if session in refs.live:
                 continue
             reason = errors.get(session) or self._no_manifest_reason(key, refs)
@@ -442,7 +444,7 @@ class ReferenceScanner:
             )
         if self._is_void(key):
             # In an incomplete copy of a bank it may have been ended by mistake.
-            old = self._is_old(self._inventory.seals.get(key))
+            old = self._is_old(self._inventory.commit_records.get(key))
             return "" if old else f"session {session} was ended a short while ago"
         return _lost_backup_message((site, key.volume_id), session)
 

@@ -80,9 +80,9 @@ log = logging.getLogger(__name__)
 class DefectKind(StrEnum):
     COPY = "CopyLost"
     """One of the two copies of a metadata object is lost or damaged; the other one is intact."""
-    SEAL = "NotSealed"
+    COMMIT_RECORD = "NotSealed"
     """A backup is complete, but its commit record is lost."""
-    ROLL = "RollLost"
+    DELETION_RECORD = "RollLost"
     """A deletion record is lost, so the deleted backup's chunks are kept: it is unknown who may need them."""
     LINK = "LinkLost"
     """A backup reuses chunks of a volume that is not linked with its own. Earlier releases would not notice that."""
@@ -133,7 +133,7 @@ class CopyComparer:
     _: KW_ONLY
     mends: bool = False
     reads_all: bool = False
-    sealed: dict[CommitKey, StoredCommit] = field(default_factory=dict, init=False)
+    committed: dict[CommitKey, StoredCommit] = field(default_factory=dict, init=False)
     """The valid commit records that were read."""
     described: set[CommitKey] = field(default_factory=set, init=False)
     """With `reads_all`: the backups that have an intact copy of their committed manifest."""
@@ -197,16 +197,16 @@ class CopyComparer:
 
     def _read_commit(self, key: CommitKey) -> StoredCommit | None:
         """Return a backup's commit record, cached; None if it is missing, VOID or unreadable."""
-        if key not in self.sealed:
+        if key not in self.committed:
             with suppress(DataCorrupt, Unsupported):
                 if (found := state.read_ok_commit(self._store, *key)) is not None:
-                    self.sealed[key] = found
-        return self.sealed.get(key)
+                    self.committed[key] = found
+        return self.committed.get(key)
 
     def is_described(self, key: CommitKey) -> bool:
         """Return True when a copy of the manifest is the one that the commit record names."""
         name = layout.manifest(*key)
-        parse = partial(_require_digest, name, self.sealed[key].seal.manifest_digest)
+        parse = partial(_require_digest, name, self.committed[key].commit_record.manifest_digest)
         try:
             return redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse) is not None
         except DataCorrupt as error:
@@ -240,7 +240,7 @@ class CopyComparer:
             return
 
         def parse(body: bytes) -> None:
-            _require_digest(name, commit.seal.manifest_digest, body)
+            _require_digest(name, commit.commit_record.manifest_digest, body)
             self.described.add(commit.key)
             self.on_manifest(commit.key, body)
 
@@ -264,7 +264,7 @@ class CopyComparer:
             if manifest_digests and record.manifest_digest not in manifest_digests:
                 raise DataCorrupt(f"{name}: contains the commit record of another backup")
             digests.add(record.manifest_digest)
-            self.sealed[key] = StoredCommit(key, record)
+            self.committed[key] = StoredCommit(key, record)
 
         yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
         if len(digests) > 1:
@@ -393,7 +393,7 @@ class Repair:
     lock: LockSetting | None = None
     """The Object Lock for the backups that the repair commits."""
     _known: BankInventory = field(default_factory=BankInventory, init=False)
-    _tombs: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
+    _tombstones: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
     _new_links: list[Link] = field(default_factory=list, init=False)
 
     def run(self) -> Iterator[Defect]:
@@ -409,11 +409,11 @@ class Repair:
         yield from comparer.of_bank()
         for site in state.list_sites(self._store):
             yield from comparer.of_site(site)
-        for key in sorted(comparer.sealed.keys() - comparer.described):
+        for key in sorted(comparer.committed.keys() - comparer.described):
             # Read again, as the backup may have been completed after its objects were listed.
             if not comparer.is_described(key) and not state.has_tombstone(self._store, *key.session):
                 yield self._lost_manifest_defect(key)
-        yield from self._check_sessions(comparer.sealed.keys(), shared)
+        yield from self._check_sessions(comparer.committed.keys(), shared)
 
     def _check_sessions(self, committed: Set[CommitKey], shared: SharedSessions) -> Iterator[Defect]:
         """Find all defects other than lost copies. The backups in `committed` have valid commit records."""
@@ -437,7 +437,7 @@ class Repair:
             ]
             yield from self._check_volume(volume, sessions, inactive, scanner)
         for key in sorted(known.voided):
-            yield Defect(DefectKind.SEAL, layout.manifest(*key), describe_voided(key), key, mendable=False)
+            yield Defect(DefectKind.COMMIT_RECORD, layout.manifest(*key), describe_voided(key), key, mendable=False)
         yield from self._find_vanished_backups()
         yield from self._check_reader_intents(alive)
         for ref in sorted(unknown):
@@ -460,11 +460,11 @@ class Repair:
     def _find_vanished_backups(self) -> Iterator[Defect]:
         """Find backups of which only an entry in a deletion record remains. Garbage collection waits for them."""
         known = self._known
-        for (site, volume_id), records in sorted(known.rolls.items()):
+        for (site, volume_id), records in sorted(known.deletion_records.items()):
             for session in sorted({each for record in records.values() for each in record.live}):
                 key = known.key((site, volume_id), session)
-                if key in known.seals or any(
-                    key.session in each for each in (known.sessions, known.tombs, known.intents)
+                if key in known.commit_records or any(
+                    key.session in each for each in (known.sessions, known.tombstones, known.intents)
                 ):
                     continue
                 if self._has_unlisted_marker(key):
@@ -497,17 +497,17 @@ class Repair:
             except DataCorrupt as error:
                 return error
 
-        refs = sorted(self._known.tombs.keys() & self._known.sessions)
+        refs = sorted(self._known.tombstones.keys() & self._known.sessions)
         for ref, found in zip(refs, map_parallel(read, refs), strict=True):
             if isinstance(found, DataCorrupt):
                 volume_id = self._known.volume_ids.get(ref) or volume_of.get(ref)
                 # Treat it as a deleted backup: if its deletion record is missing, that is written again later.
-                tombstone = self._tombs[ref] = Tombstone(volume_id, TombstoneCause.DELETED)
+                tombstone = self._tombstones[ref] = Tombstone(volume_id, TombstoneCause.DELETED)
                 if self.mends:
                     self._store.put(layout.tombstone(*ref), tombstone.dump())
                 yield Defect(DefectKind.MARK, layout.tombstone(*ref), f"{found.message}; {REPAIR} writes it again")
             elif found is not None:
-                self._tombs[ref] = found
+                self._tombstones[ref] = found
 
     def _check_volume(
         self, volume: Volume, sessions: set[BackupId], inactive: list[BackupId], scanner: ReferenceScanner
@@ -521,7 +521,7 @@ class Repair:
         deleted = self._deleted_backups(volume)
         for session in inactive:
             key = self._known.key(volume, session)
-            if session in deleted or SessionRef(site, session) in self._known.tombs:
+            if session in deleted or SessionRef(site, session) in self._known.tombstones:
                 continue
             if self._has_unlisted_marker(key):
                 continue
@@ -553,7 +553,7 @@ class Repair:
         return has_unlisted_intent or state.has_tombstone(self._store, *key.session)
 
     def _deleted_backups(self, volume: Volume) -> set[BackupId]:
-        return {each for record in self._known.rolls.get(volume, {}).values() for each in record.deleted}
+        return {each for record in self._known.deletion_records.get(volume, {}).values() for each in record.deleted}
 
     def _check_uncommitted(self, key: CommitKey, needs: ChunkReferences) -> Defect | None:
         """Return the defect of a session whose commit record was lost, voided in an incomplete copy, or never written;
@@ -566,7 +566,7 @@ class Repair:
                 return None
             manifest, digest = read
             if problem := self._stale_listing_problem(key, manifest):
-                return Defect(DefectKind.SEAL, name, problem, key, mendable=False)
+                return Defect(DefectKind.COMMIT_RECORD, name, problem, key, mendable=False)
             encrypted = manifest.hash_key is not None
             cause = (
                 state.foreign_manifest_reason(name, self._keys, encrypted=encrypted)
@@ -585,11 +585,11 @@ class Repair:
                 f" bank export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
                 f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
             )
-            return Defect(DefectKind.SEAL, name, problem, key, mendable=False)
+            return Defect(DefectKind.COMMIT_RECORD, name, problem, key, mendable=False)
         if self.mends and not self._commit(key, manifest, digest):
             return None
         problem = f"backup {where} is complete, but has no commit record; {REPAIR} writes it again"
-        return Defect(DefectKind.SEAL, name, problem, key)
+        return Defect(DefectKind.COMMIT_RECORD, name, problem, key)
 
     def _stale_listing_problem(self, key: CommitKey, manifest: Manifest) -> str:
         """Return why only current listings could show whether the session may be committed (S6); else ""."""
@@ -607,7 +607,7 @@ class Repair:
         listing, missing = ChunkListing(self._store), 0
         listing.prefetch(manifest.sessions)
         for entry in self._data_entries(key, manifest):
-            max_bytes = partial(manifest.geometry.most_plain_bytes, entry.index)
+            max_bytes = partial(manifest.geometry.max_plain_bytes, entry.index)
             sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
             if not all(may_be_chunk(size, max_bytes(is_pack=at > 0)) for at, size in enumerate(sizes)):
                 missing += 1
@@ -622,7 +622,7 @@ class Repair:
         """Return why garbage collection may delete chunks that the backup reuses; empty if it may not."""
         volume = self._known.family_of(key)
         bases = {session.backup_id for session in manifest.sessions[1:]}
-        records = self._known.rolls.get(volume, {}).values()
+        records = self._known.deletion_records.get(volume, {}).values()
         deleted: set[BackupId] = set().union(*(record.over for record in records))
         for base in sorted(bases - deleted):
             base_key = self._known.key(volume, base)
@@ -683,7 +683,7 @@ class Repair:
         """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
         left to garbage collection, unless `deletions_to_record` requires it now."""
         site = volume[0]
-        tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
+        tombstones = {each: self._tombstones.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}
         if self._store.has_stale_listings() and any(self._has_own_record(volume, each) for each in sorted(lost)):
             return  # that record is only unlisted, and it has replaced the earlier ones
@@ -700,17 +700,17 @@ class Repair:
         was_split = any(self._known.family(link.site, link.volume_id) == volume for link in self._new_links)
         covered: set[BackupId] = set()
         outdated: set[BackupId] = set()
-        for name, record in self._known.rolls.get(volume, {}).items():
+        for name, record in self._known.deletion_records.get(volume, {}).items():
             is_outdated = was_split or self._lists_deleted_backup(volume, name, record)
             (outdated if is_outdated else covered).update(record.deleted)
-        deleted = {each for each in (outdated - covered) & sessions if SessionRef(volume[0], each) in self._tombs}
+        deleted = {each for each in (outdated - covered) & sessions if SessionRef(volume[0], each) in self._tombstones}
         if deleted:
             yield self._write_deletion_record(volume, deleted, "is out of date")
 
     def _lists_deleted_backup(self, volume: Volume, name: str, record: DeletionRecord) -> bool:
         """Return True if a member of `live` was deleted, and that deletion has ended without replacing this record."""
         for member in sorted(record.live):
-            if SessionRef(volume[0], member) not in self._known.tombs:
+            if SessionRef(volume[0], member) not in self._known.tombstones:
                 continue
             with suppress(DataCorrupt):
                 tombstone = state.read_tombstone(self._store, volume[0], member)
@@ -724,17 +724,17 @@ class Repair:
         site, session, volume_id = keys[0]
         name = layout.deletion_record(site, session, volume_id)
         # A tombstone that is marked already may name its own volume, where the key has only that of the family.
-        is_marked = self._tombs[keys[0].session].cause is TombstoneCause.DELETED
+        is_marked = self._tombstones[keys[0].session].cause is TombstoneCause.DELETED
         try:
             if self.mends:
                 drafts = write_deletion_records(self._store, keys, marked=[] if is_marked else keys[:1])
             else:
                 drafts = draft_deletion_records(self._store, keys)
         except Conflict as error:
-            return Defect(DefectKind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
-        self._known.rolls.setdefault(volume, {}).update((each.name, each.record) for each in drafts)
+            return Defect(DefectKind.DELETION_RECORD, name, f"{error.message}; run {REPAIR} again", mendable=False)
+        self._known.deletion_records.setdefault(volume, {}).update((each.name, each.record) for each in drafts)
         return Defect(
-            DefectKind.ROLL,
+            DefectKind.DELETION_RECORD,
             name,
             f"backup {session} of volume {volume_id} at site {site} was deleted, and its deletion record, the list of"
             f" backups that may need its chunks, {condition}, so none of them is deleted; if the bank is complete (it"
@@ -743,7 +743,7 @@ class Repair:
 
     def _has_own_record(self, volume: Volume, deleted: BackupId) -> bool:
         name = layout.deletion_record(*self._known.key(volume, deleted))
-        return name not in self._known.rolls.get(volume, {}) and read_record(self._store, name) is not None
+        return name not in self._known.deletion_records.get(volume, {}) and read_record(self._store, name) is not None
 
     def _check_reader_intents(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
         """Find unreadable intents of dead readers, which might pin any backup; with `mends`, delete them."""

@@ -32,7 +32,7 @@ def confirm_tombstones(store: ObjectStore, known: BankInventory, now: datetime) 
     """Correct those tombstones in `known` that seem to be settled, by reading them (S4)."""
 
     def confirm(session: SessionRef) -> ListingRow | None:
-        row = ListingRow(layout.tombstone(*session), MAX_CONTROL_BYTES, last_modified=known.tombs[session])
+        row = ListingRow(layout.tombstone(*session), MAX_CONTROL_BYTES, last_modified=known.tombstones[session])
         try:
             return confirm_row(store, row)
         except DataCorrupt:
@@ -42,16 +42,16 @@ def confirm_tombstones(store: ObjectStore, known: BankInventory, now: datetime) 
     for session, row in zip(sessions, map_parallel(confirm, sessions), strict=True):
         if row is None:
             # The deletion was undone, so this may be a backup again.
-            del known.tombs[session]
+            del known.tombstones[session]
         else:
-            known.tombs[session] = row.last_modified
+            known.tombstones[session] = row.last_modified
 
 
 def add_unlisted_sessions(known: BankInventory, volumes: dict[Volume, set[BackupId]]) -> None:
     """Add to `volumes` what only an intent or a deletion record shows, so that it is read and kept (S2)."""
     for key in known.writers():
         volumes.setdefault(known.family_of(key), set()).add(key.backup_id)
-    for volume in known.rolls:
+    for volume in known.deletion_records:
         volumes.setdefault(volume, set())
 
 
@@ -60,12 +60,12 @@ def find_lost_tombstones(
 ) -> list[CommitKey]:
     """Return the deleted backups that have no tombstone. Without a new one, their deletion would never be settled."""
     keys = [known.key(volume, each) for each in sorted(needs.deferred)]
-    unlisted = [key for key in keys if key.session not in known.tombs]
+    unlisted = [key for key in keys if key.session not in known.tombstones]
     return [key for key in unlisted if not state.has_tombstone(store, *key.session)]
 
 
 def settled_tombstones(known: BankInventory, now: datetime) -> set[SessionRef]:
-    return {session for session, put_at in known.tombs.items() if is_older(put_at, SETTLING_TIME, now)}
+    return {session for session, put_at in known.tombstones.items() if is_older(put_at, SETTLING_TIME, now)}
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -96,7 +96,7 @@ class SettlingScanner(ReferenceScanner):
             refs.deferred = recent | refs.over
         refs.over -= refs.deferred
 
-        backups = {backup_id for backup_id, each in refs.live.items() if each.is_sealed}
+        backups = {backup_id for backup_id, each in refs.live.items() if each.is_committed}
         refs.remaining = (record.live | self._without_deleted(volume, backups) | refs.undeleted) - recent
         return refs
 
@@ -108,7 +108,7 @@ class SettlingScanner(ReferenceScanner):
         """
         live: set[BackupId] = set()
         over: set[BackupId] = set()
-        for record in self._inventory.rolls.get(volume, {}).values():
+        for record in self._inventory.deletion_records.get(volume, {}).values():
             live |= record.live
             over |= record.over
         return DeletionRecord(frozenset(self._without_deleted(volume, live)), frozenset(over))
@@ -120,7 +120,7 @@ class SettlingScanner(ReferenceScanner):
         # The record counts too, because it may be listed while the tombstone is not.
         for backup_id in sorted(with_tombstone | record.over):
             key = self._inventory.key(volume, backup_id)
-            if is_older(self._inventory.tombs.get(key.session), SETTLING_TIME, self.now):
+            if is_older(self._inventory.tombstones.get(key.session), SETTLING_TIME, self.now):
                 continue
             # A discarded session never was a backup, so it never was a base.
             if not self._was_discarded(key):

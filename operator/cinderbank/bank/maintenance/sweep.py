@@ -64,7 +64,7 @@ class SessionGarbage:
 @dataclass(slots=True)
 class SweepPlan:
     deletable: dict[SessionRef, SessionGarbage] = field(default_factory=dict)
-    borrowed: set[SessionRef] = field(default_factory=set)
+    reused: set[SessionRef] = field(default_factory=set)
     """The sessions with chunks that live backups still need."""
     chunks_seen: int = 0
     chunks_to_delete: int = 0
@@ -82,7 +82,7 @@ class SweepPlanner:
     _store: ObjectStore
     _inventory: BankInventory
     _keys: Keyring | None
-    _most_chunks: int = MAX_PLANNED_CHUNKS
+    _max_chunks: int = MAX_PLANNED_CHUNKS
     _: KW_ONLY
     counts_all: bool = True
     plan: SweepPlan = field(default_factory=SweepPlan, init=False)
@@ -148,7 +148,7 @@ class SweepPlanner:
 
     @property
     def is_full(self) -> bool:
-        return self.plan.chunks_to_delete >= self._most_chunks
+        return self.plan.chunks_to_delete >= self._max_chunks
 
     def _plan_page(
         self, key: CommitKey, needs: ChunkReferences, attempt: int, live: LiveChunks, page: Sequence[tuple[int, int]]
@@ -158,7 +158,7 @@ class SweepPlanner:
         self.plan.chunks_seen += len(page)
         dead = ~live.holds(key.session, attempt, numbers)
         if not dead.all():
-            self.plan.borrowed.add(key.session)
+            self.plan.reused.add(key.session)
         for (number, size), is_dead in zip(page, dead.tolist(), strict=True):
             if not is_dead:
                 continue
@@ -237,7 +237,7 @@ class Sweeper:
                 self.example = failure.key
         return [failure.key for failure in failures]
 
-    def renew_tomb(self, key: CommitKey) -> bool:
+    def renew_tombstone(self, key: CommitKey) -> bool:
         """Write the tombstone again, so that its retention starts after the last data was deleted. Returns False when
         the store refuses that (our credentials may not cover another site's objects)."""
         tombstone = layout.tombstone(*key.session)
@@ -255,7 +255,7 @@ class Sweeper:
     def delete_metadata(self, key: CommitKey) -> bool:
         """Renew a deleted backup's tombstone, then delete its commit record, manifest, index and stamps. Call this
         after deleting its chunks. Return False if the store refuses any of these requests."""
-        return self.renew_tomb(key) and self.delete_description(key)
+        return self.renew_tombstone(key) and self.delete_description(key)
 
     def delete_description(self, key: CommitKey) -> bool:
         """Delete commit record, manifest, index and stamps. Return False if the store refuses."""

@@ -108,7 +108,7 @@ class ChunkListing:
             return ChunkAccess(error)
         return ChunkAccess(expires=found.expires)
 
-    def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
+    def may_reuse_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""
         return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == ChunkAccess()
 

@@ -361,7 +361,7 @@ class DamageLog:
         if self.known.has_chunk(ref, index):
             self._mended.add_chunk(ref, index)
 
-    def is_whole(self, key: CommitKey, *, was_read: bool) -> None:
+    def is_intact(self, key: CommitKey, *, was_read: bool) -> None:
         """Record that this backup is intact. `was_read`: every chunk of it was read."""
         session = key.session
         if session in self.known.backups:
@@ -410,7 +410,7 @@ class DamageLog:
         return refused + redundancy.delete(store, self.keys)
 
     def _obsolete_unmerged_reports(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
-        """Return the reports in `drills` and `outdated` whose backups are all cleared (`is_whole`) or deleted."""
+        """Return the reports in `drills` and `outdated` whose backups are all cleared (`is_intact`) or deleted."""
         reports = self.drills | self.outdated
         if sees_all:
             for damage in reports.values():

@@ -32,20 +32,20 @@ Volume = tuple[str, VolumeId]
 class BankInventory:
     """The objects of a bank. Memory: some hundred bytes for each backup, tombstone and index part; none for chunks."""
 
-    rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
+    deletion_records: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
     """The deletion records of each family, by object key."""
     sessions: set[SessionRef] = field(default_factory=set)
     """Sessions with chunks, a journal, a manifest, index parts or stamps."""
     parts: dict[CommitKey, list[tuple[int, int]]] = field(default_factory=dict)
     """Sessions with a manifest, index parts or stamps: attempt and number of each index part, of either copy."""
-    tombs: dict[SessionRef, datetime | None] = field(default_factory=dict)
+    tombstones: dict[SessionRef, datetime | None] = field(default_factory=dict)
     """Tombstones, with the time when the store received each."""
-    seals: dict[CommitKey, datetime | None] = field(default_factory=dict)
+    commit_records: dict[CommitKey, datetime | None] = field(default_factory=dict)
     """Commit records of which a copy exists, including VOID ones, with the time when the store received them."""
     intents: dict[tuple[str, str], SessionIntent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
     voided: set[CommitKey] = field(default_factory=set)
-    """Sessions with a manifest that version 0.1.0 has ended because it found no commit record. Each is in `tombs`, but
+    """Sessions with a manifest that version 0.1.0 has ended because it found no commit record. Each is in `tombstones`, but
     that tombstone is not a deletion: the session may be a backup whose commit record was lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
@@ -80,7 +80,7 @@ class BankInventory:
         if len(family.volumes) > 1:
             self.families |= {(site, each): first for each in family.volumes}
         if family.records:
-            self.rolls[first] = family.records
+            self.deletion_records[first] = family.records
 
     def note_volumes(self, keys: Iterable[CommitKey]) -> None:
         """Add to `volume_ids`. What was noted first stays."""
@@ -109,7 +109,7 @@ class BankInventory:
         return session in self.intents
 
     def is_deleted(self, key: CommitKey) -> bool:
-        return key.session in self.tombs and key not in self.voided
+        return key.session in self.tombstones and key not in self.voided
 
     def pinned(self, volume: Volume) -> set[BackupId]:
         """Return the family's pinned and `voided` backups, whose chunks are kept even if they have a tombstone."""
@@ -133,9 +133,9 @@ def group_by_family(store: ObjectStore, known: BankInventory) -> tuple[dict[Volu
             unassigned.discard(session)
             volumes.setdefault(known.family(session.site, volume_id), set()).add(session.backup_id)
 
-    for key in (*known.parts, *known.seals):
+    for key in (*known.parts, *known.commit_records):
         assign(key.session, key.volume_id)
-    for (site, volume_id), records in known.rolls.items():
+    for (site, volume_id), records in known.deletion_records.items():
         for record in records.values():
             for backup_id in record.over | record.live:
                 assign(SessionRef(site, backup_id), volume_id)
@@ -163,19 +163,21 @@ def list_bank(store: ObjectStore) -> BankInventory:
         inventory.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
         journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
         _add_backup_objects(redundancy.list_both(store, layout.backups_prefix(site)), inventory)
-        inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
+        inventory.tombstones |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
         prefix = layout.folder(site, "seals")
         # The first copy comes last: a VOID commit record has no second copy, and its age matters.
         for copy_prefix in (layout.second_copy(prefix), prefix):
             for row in store.list_keys(copy_prefix):
                 commit_key = layout.parse_commit_key(layout.first_copy(row.key))
                 if commit_key is not None:
-                    inventory.seals[commit_key] = row.last_modified
+                    inventory.commit_records[commit_key] = row.last_modified
     inventory.sessions |= journals
     inventory.journals = journals
     _add_intents(store, sites, inventory)
     inventory.voided = set(_find_voided(store, inventory))
-    inventory.note_volumes([*inventory.parts, *inventory.seals, *inventory.writers(), *inventory.pinned_keys()])
+    inventory.note_volumes(
+        [*inventory.parts, *inventory.commit_records, *inventory.writers(), *inventory.pinned_keys()]
+    )
     return inventory
 
 
@@ -194,7 +196,7 @@ def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[Sess
 
 def _find_voided(store: ObjectStore, inventory: BankInventory, but: Collection[CommitKey] = ()) -> Iterator[CommitKey]:
     """Yield the sessions for `BankInventory.voided`. Sends a GET for each that has both a tombstone and parts."""
-    keys = [key for key in inventory.parts if key.session in inventory.tombs and key not in but]
+    keys = [key for key in inventory.parts if key.session in inventory.tombstones and key not in but]
     return compress(keys, map_parallel(partial(is_voided, store), keys))
 
 
@@ -237,7 +239,7 @@ def list_for_deletion(store: ObjectStore, deleted: Sequence[CommitKey]) -> BankI
             inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
     _add_backup_objects(_list_volumes(store, site, volume_ids), inventory)
     inventory.journals = set(_sessions_below(store, site, layout.folder(site, "journal")))
-    inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
+    inventory.tombstones |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
     _add_intents(store, state.list_sites(store), inventory)
     # A session that is being deleted now counts as deleted, also if a full store has kept its old tombstone.
     inventory.voided = set(_find_voided(store, inventory, but=set(deleted)))

@@ -254,9 +254,9 @@ class Keyring:
 
 @dataclass(frozen=True, slots=True)
 class BackupKeys:
-    """The keys of one backup (`ring` is the bank's keyring); implements `chunk.EnvelopeKeys`."""
+    """The keys of one backup (`key_ring` is the bank's keyring); implements `chunk.EnvelopeKeys`."""
 
-    ring: Keyring
+    key_ring: Keyring
     _current: DataKey | None
     hash_key_id: str | None
     """The id of the data key that the chunk hashes are keyed by. Only backups with the same id share chunks."""
@@ -277,7 +277,7 @@ class BackupKeys:
         return self._hash_key
 
     def data_key(self, data_key_id: bytes) -> DataKey:
-        return self.ring.data_key(data_key_id)
+        return self.key_ring.data_key(data_key_id)
 
 
 def keys_of_backup(keys: Keyring | None, hash_key_id: str | None) -> BackupKeys | None:

@@ -77,11 +77,11 @@ def is_store_failure(error: CinderbankError) -> bool:
 @dataclass(frozen=True, slots=True)
 class StoredCommit:
     key: CommitKey
-    seal: CommitRecord
+    commit_record: CommitRecord
 
     @property
     def is_ok(self) -> bool:
-        return self.seal.state == COMMIT_OK
+        return self.commit_record.state == COMMIT_OK
 
 
 def read_intent(store: ObjectStore, site: str, backup_id: str) -> SessionIntent | None:
@@ -238,7 +238,7 @@ def commit_state(store: ObjectStore, key: CommitKey) -> str:
         found = read_commit(store, *key)
     except DataCorrupt:
         return COMMIT_DAMAGED
-    return "" if found is None else found.seal.state
+    return "" if found is None else found.commit_record.state
 
 
 def was_voided(store: ObjectStore, key: CommitKey) -> bool:
@@ -276,14 +276,14 @@ def read_manifest(
     volume_id: VolumeId,
     keys: Keyring | None = None,
     max_bytes: int = MAX_MANIFEST_BYTES,
-    sealed_digest: str | None = None,
+    committed_digest: str | None = None,
 ) -> tuple[Manifest, str] | None:
     """Return the manifest and its digest, or None if it is absent. Raises DataCorrupt if it is another backup's,
-    exceeds `max_bytes` or does not match `sealed_digest`, and InvalidSpec (BankKeyMissing, BankKeyWrong)."""
+    exceeds `max_bytes` or does not match `committed_digest`, and InvalidSpec (BankKeyMissing, BankKeyWrong)."""
 
     def parse(body: bytes) -> tuple[Manifest, str]:
         digest = object_digest(body)
-        if sealed_digest not in (None, digest):
+        if committed_digest not in (None, digest):
             raise DataCorrupt(
                 f"backup {backup_id} of site {site}: the manifest is not the one that its commit record names"
             )
@@ -307,11 +307,11 @@ def _parse_manifest(store: ObjectStore, body: bytes, name: str, keys: Keyring | 
 
 
 def read_committed_manifest(
-    store: ObjectStore, sealed: StoredCommit, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
+    store: ObjectStore, committed: StoredCommit, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
 ) -> Manifest:
     """Return the manifest that a commit record names. Raises DataCorrupt if it is missing or differs, and InvalidSpec:
     BankKeyMissing, BankKeyWrong, BankPlainBackup when `keys` accept encrypted backups only."""
-    key, digest = sealed.key, sealed.seal.manifest_digest
+    key, digest = committed.key, committed.commit_record.manifest_digest
     try:
         read = read_manifest(store, *key, keys, max_bytes, digest)
     except DataCorrupt:
@@ -361,12 +361,12 @@ def foreign_manifest_reason(key: str, keys: object | None, *, encrypted: bool) -
     )
 
 
-def list_bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> Iterator[ListingRow]:
-    """List a prefix with few objects. Raises Unavailable after `most` rows, as a hostile store may list forever."""
+def list_bounded(store: ObjectStore, prefix: str, maximum: int, delimiter: str = "") -> Iterator[ListingRow]:
+    """List a prefix with few objects. Raises Unavailable after `maximum` rows, as a hostile store may list forever."""
     for number, row in enumerate(store.list_keys(prefix, delimiter=delimiter)):
-        if number >= most:
+        if number >= maximum:
             raise Unavailable(
-                f"the bank at {store.where()} lists more than {most} objects below {prefix}; remove those"
+                f"the bank at {store.where()} lists more than {maximum} objects below {prefix}; remove those"
                 " that do not belong to the bank",
                 reason="BankUnavailable",
             )
@@ -546,11 +546,11 @@ def observe(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
 def _observe_committed(store: ObjectStore, commit: StoredCommit, keys: Keyring | None, facts: BankFacts) -> BankFacts:
     """Add what is known of a committed session to `facts`. The manifest is verified, because commit records are not
     encrypted, so whoever can forge a manifest can forge its commit record too."""
-    key, record = commit.key, commit.seal
+    key, record = commit.key, commit.commit_record
     name = layout.manifest(*key)
     body = _read_manifest_body(store, name, record.manifest_digest)
     digest_matches = body is not None and object_digest(body) == record.manifest_digest
-    facts = replace(facts, manifest=digest_matches, sealed=True)
+    facts = replace(facts, manifest=digest_matches, committed=True)
     if body is not None and (reason := foreign_manifest_reason(name, keys, encrypted=is_envelope(body))):
         return replace(facts, not_ours=reason)
     try:

@@ -74,11 +74,11 @@ class LockSetting:
         return min(self.days, GENERATION_DAYS)
 
     @property
-    def most_days(self) -> int:
+    def max_days(self) -> int:
         """The longest duration of any lock that we set."""
         return self.days + self.generation_days + TRANSFER_MARGIN.days
 
-    def least(self, now: datetime) -> LockRetention:
+    def minimum(self, now: datetime) -> LockRetention:
         """Return the minimum retention of a backup that is committed now."""
         return LockRetention(self.mode, now + self.days * DAY)
 
@@ -92,7 +92,7 @@ class LockSetting:
 
     def of_shared(self, now: datetime) -> LockRetention:
         """Return the retention of bank.json and keys/: at least that of any backup so far, so no lock is shortened."""
-        return LockRetention(self.mode, now.astimezone(UTC).replace(microsecond=0) + self.most_days * DAY)
+        return LockRetention(self.mode, now.astimezone(UTC).replace(microsecond=0) + self.max_days * DAY)
 
 
 class LockingStore(ForwardingStore):
@@ -166,11 +166,11 @@ class UnchangedChunksStore(ForwardingStore):
                 yield current.row
 
 
-def with_lock(store: ObjectStore, claim: DeclaredLock | None, now: datetime) -> ObjectStore:
-    """Return a store that writes with the declared lock `claim`; `store` itself if that is None or about to expire."""
-    if claim is None or claim.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
+def with_lock(store: ObjectStore, pvc: DeclaredLock | None, now: datetime) -> ObjectStore:
+    """Return a store that writes with the declared lock `pvc`; `store` itself if that is None or about to expire."""
+    if pvc is None or pvc.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
         return store
-    return LockingStore(as_versioned(store), claim.retention)
+    return LockingStore(as_versioned(store), pvc.retention)
 
 
 def named_objects(
@@ -421,15 +421,15 @@ class AttemptLocks:
         self._keys, self._began = keys, now()
         self._retention = lock.of_backup(volume_id, self._began)
         self._required_keys = (
-            RequiredKeys(self._retention, keys.ring, keys.usable_ids) if keys else RequiredKeys(self._retention)
+            RequiredKeys(self._retention, keys.key_ring, keys.usable_ids) if keys else RequiredKeys(self._retention)
         )
         self._base_lock: DeclaredLock | None = None
         self.writing = LockingStore(self._store, self._retention)
         """The store through which to write chunks, index and manifest."""
-        self.lending = UnchangedChunksStore(self._store)
+        self.reuse_store = UnchangedChunksStore(self._store)
         """The store in which to look up reusable objects."""
 
-    def borrow_from(self, base: Manifest) -> None:
+    def rely_on(self, base: Manifest) -> None:
         """Rely on the base's locks for reused objects, if these locks are long enough."""
         self._base_lock = reliable_lock(self._store, base, self._retention)
 
@@ -445,7 +445,7 @@ class AttemptLocks:
         if self._ref.attempt > 1 or (len(sessions) > 1 and self._base_lock is None):
             extend_objects(self._store, named_objects(entries, sessions, self._is_locked), self._retention)
 
-    def claim(self, manifest: Manifest) -> DeclaredLock:
+    def pvc(self, manifest: Manifest) -> DeclaredLock:
         """Lock the index, bank.json and keys/, and return the declaration for the manifest. Call this only after
         `lock_part` has run for all parts. The manifest must then be written through `writing`."""
         _lock_index(self._store, manifest, self._retention, self._keys, self._ref.attempt)

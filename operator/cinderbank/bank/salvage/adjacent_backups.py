@@ -82,7 +82,7 @@ class AdjacentBackups:
         named = (session for each in self.all for session in each.reader.manifest.sessions)
         return sorted({session.backup_id for session in named}, reverse=True)
 
-    def lent_by_us(self, index: int) -> tuple[AdjacentBackup, Entry] | None:
+    def reused_from_us(self, index: int) -> tuple[AdjacentBackup, Entry] | None:
         """Return the next backup and its entry, if it reused this chunk unchanged from the damaged backup."""
         after = self._after
         entry = None if after is None else after.at(index)

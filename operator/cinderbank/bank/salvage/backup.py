@@ -79,12 +79,12 @@ class BackupSalvage:
         try:
             if (found := state.read_ok_commit(self._store, *key)) is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no commit record")
-            commit = found.seal
+            commit = found.commit_record
         except (DataCorrupt, Unsupported) as error:
             self.problems.append(error.message)
         digest = None if commit is None else commit.manifest_digest
         try:
-            read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
+            read = state.read_manifest(self._store, *key, self._keys, committed_digest=digest)
             if read is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no manifest")
         except (DataCorrupt, Unsupported) as error:
@@ -175,7 +175,7 @@ class BackupSalvage:
 
     def _guess_chunk(self, index: int) -> SalvagedChunk:
         """Recover a chunk whose index entry is lost: from the next backup, own objects, or else an earlier backup."""
-        reused = self._neighbours.lent_by_us(index)
+        reused = self._neighbours.reused_from_us(index)
         if reused is not None and reused[0].fits(self.geometry, index):
             return SalvagedChunk(index, partial(reused[0].reader.read_chunk, reused[1]))
         own = self._orphans.at(self._session.backup_id, index)

@@ -41,14 +41,14 @@ RECOVERY_SECONDS = 5.0
 
 
 class ConcurrencyState(NamedTuple):
-    """The request limits and measurements for one store. The functions of this module take it as `pace`."""
+    """The request limits and measurements for one store. The functions of this module take it as `state`."""
 
-    most: int
+    maximum: int
     allowed: int
-    """The current limit of concurrent requests: the maximum `most`, or fewer after SlowDown."""
+    """The current limit of concurrent requests: the maximum `maximum`, or fewer after SlowDown."""
     wanted_bytes_per_second: int
     starts_at_most: bool = False
-    """True if the user has said that the connection carries `most` requests."""
+    """True if the user has said that the connection carries `maximum` requests."""
     stored_share: float = 1.0
     """The mean stored size of the latest downloaded chunks, as a share of the chunk size."""
     running: int = 0
@@ -64,43 +64,47 @@ class ConcurrencyState(NamedTuple):
     grown_at: float = -inf
 
 
-def initial_state(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
-    """Return the state before the first request, given the user's limits of requests (`most`) and bandwidth."""
+def initial_state(maximum: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
+    """Return the state before the first request, given the user's limits of requests (`maximum`) and bandwidth."""
     wanted = min(MAX_BYTES_PER_SECOND, bandwidth_bytes_per_second or MAX_BYTES_PER_SECOND)
-    most = most or MAX_REQUESTS
-    return ConcurrencyState(most, most, wanted)
+    maximum = maximum or MAX_REQUESTS
+    return ConcurrencyState(maximum, maximum, wanted)
 
 
-def may_begin(pace: ConcurrencyState, sent_bytes: int) -> bool:
+def may_begin(state: ConcurrencyState, sent_bytes: int) -> bool:
     """Return True if a request with a body of this size need not wait. Always true if none is running."""
-    return pace.running < pace.allowed and (not sent_bytes or pace.sending_bytes < _max_bytes_in_flight(pace))
+    return state.running < state.allowed and (not sent_bytes or state.sending_bytes < _max_bytes_in_flight(state))
 
 
-def record_start(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
-    return _decay_averages(pace, now)._replace(running=pace.running + 1, sending_bytes=pace.sending_bytes + sent_bytes)
-
-
-def record_end(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
-    """Return the state after a request has succeeded or failed. Raise the limit once in each recovery period."""
-    pace = _decay_averages(pace, now)._replace(running=pace.running - 1, sending_bytes=pace.sending_bytes - sent_bytes)
-    if now - max(pace.halved_at, pace.grown_at) < RECOVERY_SECONDS:
-        return pace
-    return pace._replace(allowed=min(pace.most, pace.allowed + max(1, pace.allowed // 4)), grown_at=now)
-
-
-def record_success(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
-    """Return the state with a successful request measured. Failures do not count: a nearby proxy may send them."""
-    return pace._replace(
-        round_trip_seconds=min(pace.round_trip_seconds, seconds), carried_bytes=pace.carried_bytes + moved_bytes
+def record_start(state: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
+    return _decay_averages(state, now)._replace(
+        running=state.running + 1, sending_bytes=state.sending_bytes + sent_bytes
     )
 
 
-def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
+def record_end(state: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
+    """Return the state after a request has succeeded or failed. Raise the limit once in each recovery period."""
+    state = _decay_averages(state, now)._replace(
+        running=state.running - 1, sending_bytes=state.sending_bytes - sent_bytes
+    )
+    if now - max(state.halved_at, state.grown_at) < RECOVERY_SECONDS:
+        return state
+    return state._replace(allowed=min(state.maximum, state.allowed + max(1, state.allowed // 4)), grown_at=now)
+
+
+def record_success(state: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
+    """Return the state with a successful request measured. Failures do not count: a nearby proxy may send them."""
+    return state._replace(
+        round_trip_seconds=min(state.round_trip_seconds, seconds), carried_bytes=state.carried_bytes + moved_bytes
+    )
+
+
+def record_slow_down(state: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
     """Halve the limit after a sign of overload to one of `at_once` requests, unless it began before the last halving.
     Its retry counts again, so the five tries of one request can get from `MAX_POOL_CHUNKS` to four."""
-    if began_at < pace.halved_at:
-        return pace
-    return pace._replace(allowed=max(MIN_REQUESTS, min(pace.allowed, at_once) // 2), halved_at=now)
+    if began_at < state.halved_at:
+        return state
+    return state._replace(allowed=max(MIN_REQUESTS, min(state.allowed, at_once) // 2), halved_at=now)
 
 
 def record_stored_share(state: ConcurrencyState, share: float) -> ConcurrencyState:
@@ -113,10 +117,10 @@ def max_downloads(state: ConcurrencyState, chunk_bytes: int) -> int:
     return max(MIN_DOWNLOADS, int(_max_bytes_in_flight(state) / (chunk_bytes * state.stored_share)))
 
 
-def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
-    """Return how many chunks to read ahead for random access, which has no steady throughput to search by: `least`,
-    and up to `most` while they wait for these stores."""
-    return max(least, min(most, least + sum(_extra_chunks(each, chunk_bytes, least) for each in paces)))
+def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, minimum: int, maximum: int) -> int:
+    """Return how many chunks to read ahead for random access, which has no steady throughput to search by: `minimum`,
+    and up to `maximum` while they wait for these stores."""
+    return max(minimum, min(maximum, minimum + sum(_extra_chunks(each, chunk_bytes, minimum) for each in paces)))
 
 
 def _extra_chunks(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) -> int:

@@ -20,23 +20,23 @@ class RequestOutcome:
 
 
 class RequestLimiter:
-    """Measures the requests to one store, and limits how many run at once. `pace` is its state. Thread-safe."""
+    """Measures the requests to one store, and limits how many run at once. `state` is its state. Thread-safe."""
 
     def __init__(
         self,
-        most: int | None = None,
+        maximum: int | None = None,
         bandwidth_bytes_per_second: int | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`most` is the user's number of requests, at which a transfer also starts."""
-        state = concurrency.initial_state(most or max_requests(), bandwidth_bytes_per_second)
-        self.pace = state._replace(starts_at_most=most is not None)
+        """`maximum` is the user's number of requests, at which a transfer also starts."""
+        state = concurrency.initial_state(maximum or max_requests(), bandwidth_bytes_per_second)
+        self.state = state._replace(starts_at_most=maximum is not None)
         self.serves_ranges = False
         """Set by the store: True while it can download an object in ranges."""
         self.ranges = 1
         """Set by the transfer: the number of ranges in which it wants each chunk."""
         self.watchers: list[Callable[[], None]] = []
-        """Called after each change of `pace`, without a lock."""
+        """Called after each change of `state`, without a lock."""
         self.proven_bytes = 0
         """The size of the chunks in flight that the last pool has found useful. The next one starts with it."""
         self.clock = clock
@@ -46,21 +46,21 @@ class RequestLimiter:
     def start_small(self) -> None:
         """Let the next transfer search from the fewest chunks on. The user's number remains the maximum."""
         with self._changed:
-            self.pace = self.pace._replace(starts_at_most=False)
+            self.state = self.state._replace(starts_at_most=False)
 
     def record_stored_share(self, share: float) -> None:
         """Record the stored size of a chunk whose download begins, as a share of the chunk size."""
         with self._changed:
-            self.pace = concurrency.record_stored_share(self.pace, share)
+            self.state = concurrency.record_stored_share(self.state, share)
 
     @contextmanager
     def request(self, sent_bytes: int = 0) -> Iterator[RequestOutcome]:
         """Wait until a request may be sent, and count it during the block. Blocks must not be nested."""
         with self._changed:
-            self._changed.wait_for(lambda: concurrency.may_begin(self.pace, sent_bytes))
+            self._changed.wait_for(lambda: concurrency.may_begin(self.state, sent_bytes))
             began_at = self.clock()
-            self.pace = concurrency.record_start(self.pace, began_at, sent_bytes)
-            at_once = self.pace.running
+            self.state = concurrency.record_start(self.state, began_at, sent_bytes)
+            at_once = self.state.running
         outcome = RequestOutcome()
         try:
             self._notify_watchers()
@@ -68,13 +68,13 @@ class RequestLimiter:
         finally:
             with self._changed:
                 now = self.clock()
-                state = self.pace
+                state = self.state
                 if outcome.is_slow_down:
                     state = concurrency.record_slow_down(state, now, began_at, max(at_once, state.running))
                 state = concurrency.record_end(state, now, sent_bytes)
                 if outcome.received_bytes is not None:
                     state = concurrency.record_success(state, now - began_at, sent_bytes + outcome.received_bytes)
-                self.pace = state
+                self.state = state
                 self._changed.notify_all()
             self._notify_watchers()
 
@@ -82,7 +82,7 @@ class RequestLimiter:
     def download_slot(self, chunk_bytes: int) -> Iterator[None]:
         """Wait until another chunk may be downloaded. It is for a pool that does not have this store in `sources`."""
         with self._changed:
-            self._changed.wait_for(lambda: self._downloads < concurrency.max_downloads(self.pace, chunk_bytes))
+            self._changed.wait_for(lambda: self._downloads < concurrency.max_downloads(self.state, chunk_bytes))
             self._downloads += 1
         try:
             yield

@@ -28,33 +28,33 @@ def run_in_background[T](call: Callable[[], T]) -> Iterator[Future[T]]:
 
 
 class ChunkPool(Executor):
-    """Works on `least` chunks at once, each in a thread, and on up to `most` while that raises the throughput. Use it
+    """Works on `minimum` chunks at once, each in a thread, and on up to `maximum` while that raises the throughput. Use it
     once, from one thread, in a `with` block, which waits for running calls.
 
-    `lines` are the limiters of the stores; without any, the size is fixed. `sources` are those from which the chunks
+    `limiters` are the limiters of the stores; without any, the size is fixed. `sources` are those from which the chunks
     are downloaded, by default all."""
 
     def __init__(
         self,
-        lines: Sequence[RequestLimiter],
+        limiters: Sequence[RequestLimiter],
         chunk_bytes: int,
-        least: int,
-        most: int,
+        minimum: int,
+        maximum: int,
         threads: int | None = None,
         *,
         sources: Sequence[RequestLimiter] | None = None,
     ) -> None:
-        self.most = max(least, most)
-        self._limiters = lines
-        self._size = PoolSize(lines, lines if sources is None else sources, chunk_bytes, least, self.most)
+        self.maximum = max(minimum, maximum)
+        self._limiters = limiters
+        self._size = PoolSize(limiters, limiters if sources is None else sources, chunk_bytes, minimum, self.maximum)
         self._starts: deque[ChunkStart] = deque()
         """Of the chunks that `ahead` has in flight."""
-        self._pool = ThreadPoolExecutor(threads or self.most, thread_name_prefix="chunk-")
+        self._pool = ThreadPoolExecutor(threads or self.maximum, thread_name_prefix="chunk-")
         self._changed = threading.Condition()
         self._used_slots = 0
         self.has_failed = False
         """True once a submitted call has raised."""
-        for limiter in lines:
+        for limiter in limiters:
             limiter.watchers.append(self._wake)
 
     @classmethod

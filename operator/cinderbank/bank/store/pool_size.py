@@ -21,44 +21,44 @@ class ChunkStart(NamedTuple):
 
 
 class PoolSize:
-    """The chunks in flight of one transfer: from `least` to `most`. It starts no thread, and is not thread-safe.
+    """The chunks in flight of one transfer: from `minimum` to `maximum`. It starts no thread, and is not thread-safe.
 
-    `lines` are the limiters of its stores, and `sources` those of them from which the chunks are downloaded."""
+    `limiters` are the limiters of its stores, and `sources` those of them from which the chunks are downloaded."""
 
     def __init__(
         self,
-        lines: Sequence[RequestLimiter],
+        limiters: Sequence[RequestLimiter],
         sources: Sequence[RequestLimiter],
         chunk_bytes: int,
-        least: int,
-        most: int,
+        minimum: int,
+        maximum: int,
     ) -> None:
-        self._lines = lines
+        self._limiters = limiters
         self._sources = sources
         self._chunk_bytes = chunk_bytes
-        self._least = least
-        self._most = most
-        self._clock = lines[0].clock if lines else time.monotonic
+        self._minimum = minimum
+        self._maximum = maximum
+        self._clock = limiters[0].clock if limiters else time.monotonic
         self._window = open_window(self._first_size(), self._clock(), self._bounds())
 
     def _first_size(self) -> int:
-        proven_size = max((limiter.proven_bytes for limiter in self._lines), default=0) // self._chunk_bytes
+        proven_size = max((limiter.proven_bytes for limiter in self._limiters), default=0) // self._chunk_bytes
         if proven_size:
-            return max(self._least, min(self._most, proven_size))
+            return max(self._minimum, min(self._maximum, proven_size))
         # A copy cannot upload what it has not downloaded, so its source decides.
-        told = [limiter.pace.most for limiter in self._sources or self._lines if limiter.pace.starts_at_most]
+        told = [limiter.state.maximum for limiter in self._sources or self._limiters if limiter.state.starts_at_most]
         return self._bounds().clamp(max(told, default=0))
 
     @property
     def chunks(self) -> int:
         """The number of chunks that may be in flight now."""
-        return min(self._window.size, self._most_chunks())
+        return min(self._window.size, self._max_chunks())
 
     @property
     def ranges(self) -> int:
         """The number of ranges in which a chunk that starts now is downloaded."""
         bounds = self._bounds()
-        return ceil(bounds.clamp(self._window.size) / bounds.most_chunks)
+        return ceil(bounds.clamp(self._window.size) / bounds.max_chunks)
 
     def begin(self) -> ChunkStart:
         """Record that a chunk starts. Pass the result to `end`."""
@@ -77,20 +77,20 @@ class PoolSize:
 
     def close(self) -> None:
         """Leave the result of the search to the next transfer of these stores."""
-        for limiter in self._lines:
+        for limiter in self._limiters:
             limiter.proven_bytes = self._window.proven_size * self._chunk_bytes
         for limiter in self._sources:
             limiter.ranges = 1
 
     def _bounds(self) -> Bounds:
-        chunks = self._most_chunks()
+        chunks = self._max_chunks()
         if not self._sources or not all(limiter.serves_ranges for limiter in self._sources):
-            return Bounds(self._least, chunks, chunks)
-        allowed = (limiter.pace.allowed for limiter in self._sources)
+            return Bounds(self._minimum, chunks, chunks)
+        allowed = (limiter.state.allowed for limiter in self._sources)
         requests = min(chunks * concurrency.MAX_RANGES, max_requests(), *allowed)
-        return Bounds(self._least, max(chunks, requests), chunks)
+        return Bounds(self._minimum, max(chunks, requests), chunks)
 
-    def _most_chunks(self) -> int:
-        requests = sum(limiter.pace.allowed for limiter in self._lines)
-        downloads = [concurrency.max_downloads(limiter.pace, self._chunk_bytes) for limiter in self._sources]
-        return max(self._least, min(self._most, self._least + requests, *downloads))
+    def _max_chunks(self) -> int:
+        requests = sum(limiter.state.allowed for limiter in self._limiters)
+        downloads = [concurrency.max_downloads(limiter.state, self._chunk_bytes) for limiter in self._sources]
+        return max(self._minimum, min(self._maximum, self._minimum + requests, *downloads))

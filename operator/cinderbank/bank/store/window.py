@@ -52,13 +52,13 @@ _HOLD_ROUNDS = 4
 
 
 class Bounds(NamedTuple):
-    least: int
-    most: int
-    most_chunks: int
+    minimum: int
+    maximum: int
+    max_chunks: int
     """A larger size has more ranges, not more chunks."""
 
     def clamp(self, size: int) -> int:
-        return max(self.least, min(self.most, size))
+        return max(self.minimum, min(self.maximum, size))
 
 
 class _Phase(Enum):
@@ -98,7 +98,7 @@ class Window(NamedTuple):
 
 
 def open_window(size: int, now: float, bounds: Bounds) -> Window:
-    return Window(size, size, now, _Round(now, _MIN_ROUND_SECONDS, min(size, bounds.most_chunks)))
+    return Window(size, size, now, _Round(now, _MIN_ROUND_SECONDS, min(size, bounds.max_chunks)))
 
 
 def restart_round(window: Window, now: float, bounds: Bounds) -> Window:
@@ -119,14 +119,14 @@ def record_chunk(window: Window, now: float, seconds: float, bounds: Bounds) -> 
     if window.phase is _Phase.DRAIN:
         window = window._replace(phase=_Phase.SHRINK)
     else:
-        window = _next_phase(window, measured.chunks / (now - measured.began_at), bounds.least, bounds.most)
+        window = _next_phase(window, measured.chunks / (now - measured.began_at), bounds.minimum, bounds.maximum)
     window = window._replace(size=bounds.clamp(window.size))
     return window._replace(round=_Round(now, _min_round_seconds(window, now), _wave_chunks(window, bounds)))
 
 
 def _wave_chunks(window: Window, bounds: Bounds) -> int:
     size = window.proven_size if window.phase is _Phase.DRAIN else window.size
-    return min(size, bounds.most_chunks)
+    return min(size, bounds.max_chunks)
 
 
 def _is_round_over(window: Window, now: float) -> bool:
@@ -143,31 +143,31 @@ def _min_round_seconds(window: Window, now: float) -> float:
     return _HOLD_ROUNDS * seconds if window.phase is _Phase.HOLD else seconds
 
 
-def _next_phase(window: Window, chunks_per_second: float, least: int, most: int) -> Window:
+def _next_phase(window: Window, chunks_per_second: float, minimum: int, maximum: int) -> Window:
     accepted = window._replace(proven_size=window.size, proven_chunks_per_second=chunks_per_second)
     is_slow = window.round.chunk_seconds >= _SLOW_CHUNK_SECONDS
     if window.phase is _Phase.WARM_UP and not is_slow:
         # Compared with this round, any size would seem to pay off.
         return window._replace(phase=_Phase.START)
     if window.phase in (_Phase.WARM_UP, _Phase.START):
-        return _grow(accepted, _GROWTH_FACTOR, most)
+        return _grow(accepted, _GROWTH_FACTOR, maximum)
     if window.phase is _Phase.HOLD:
         accepted = accepted._replace(shrinks_next=not window.shrinks_next)
-        if window.shrinks_next and window.size > least:
-            return _shrink(accepted, least)
-        return _grow(accepted, _CAUTIOUS_FACTOR, most)
+        if window.shrinks_next and window.size > minimum:
+            return _shrink(accepted, minimum)
+        return _grow(accepted, _CAUTIOUS_FACTOR, maximum)
 
     gain = chunks_per_second / window.proven_chunks_per_second
     if window.phase is _Phase.SHRINK:
         if gain < _MIN_KEPT_THROUGHPUT:
             return _hold(window, window.proven_size)
         # The next step is compared with the same throughput, so that small losses do not add up.
-        return _shrink(window._replace(proven_size=window.size), least)
+        return _shrink(window._replace(proven_size=window.size), minimum)
 
     useful_size = gain * window.proven_size
     useful_share = (useful_size - window.proven_size) / (window.size - window.proven_size)
     if useful_share >= _MIN_USEFUL_SHARE:
-        return _grow(accepted, _LEAP_FACTOR if is_slow else _GROWTH_FACTOR, most)
+        return _grow(accepted, _LEAP_FACTOR if is_slow else _GROWTH_FACTOR, maximum)
     # The growth so far may have been noise. Growing again before it is tested would add up such errors.
     window = window._replace(shrinks_next=True)
     if gain >= _MIN_GAIN:
@@ -175,15 +175,15 @@ def _next_phase(window: Window, chunks_per_second: float, least: int, most: int)
     return _hold(window, window.proven_size)
 
 
-def _grow(window: Window, factor: float, most: int) -> Window:
-    if window.size >= most:
-        return _hold(window, most)
+def _grow(window: Window, factor: float, maximum: int) -> Window:
+    if window.size >= maximum:
+        return _hold(window, maximum)
     return window._replace(phase=_Phase.GROW, size=ceil(factor * window.size))
 
 
-def _shrink(window: Window, least: int) -> Window:
-    if window.size <= least:
-        return _hold(window, least)
+def _shrink(window: Window, minimum: int) -> Window:
+    if window.size <= minimum:
+        return _hold(window, minimum)
     return window._replace(phase=_Phase.DRAIN, size=int(_SHRINK_FACTOR * window.size))
 
 

@@ -331,7 +331,7 @@ class BackupCheck:
             return None
         self._checker.tally.chunks += 1
         size_bytes = self._shared.listing.size_of(ref, number)
-        if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
+        if not may_be_chunk(size_bytes, self._reader.geometry.max_plain_bytes(index, is_pack=is_pack)):
             if self._has_first_version(stored) or self._exists_unlisted(stored):
                 return stated_bytes
             self._record_lost(stored, index, MISSING if size_bytes is None else BAD)
@@ -508,7 +508,7 @@ class Checker:
             raise SourceGone(f"backup {key.backup_id} was deleted", reason="BackupNotFound")
         manifest = state.read_committed_manifest(self._metadata, commit, self.bank.keys)
         reader = BackupReader(self._store, key.site, manifest, self.bank.keys, index_store=self._metadata)
-        reader.lock = commit.seal.lock
+        reader.lock = commit.commit_record.lock
         return reader
 
     def _prepare(self, key: layout.CommitKey) -> PreparedBackup:
@@ -533,7 +533,7 @@ class Checker:
         if self.plan.workers:
             return ChunkPool.of_workers(self.plan.workers)
         index_bytes = self._backups_total * reader.geometry.chunk_count * reader.geometry.entry_bytes
-        return reader.flight(FIRST_PARALLEL_READS, min(index_bytes, MAX_METADATA_RESERVE_BYTES))
+        return reader.pool(FIRST_PARALLEL_READS, min(index_bytes, MAX_METADATA_RESERVE_BYTES))
 
     def _read_patched_chunks(
         self, keys: Sequence[layout.CommitKey], newest: Container[layout.CommitKey]
@@ -662,7 +662,7 @@ class Checker:
                 broken.backups[key.session] = key.volume_id
                 broken.add_all(damage)
             elif verdict.outcome is CheckOutcome.OK:
-                self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
+                self.ledger.is_intact(key, was_read=self.plan.level is Level.FULL)
                 if level := self.ledger.doubt_about(key, self.bank.site):
                     self._doubts.append(f"backup {key.backup_id}: {DOUBTS[level]}")
             checked.append(key)

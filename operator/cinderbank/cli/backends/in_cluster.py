@@ -115,7 +115,7 @@ class OperatorBackend:
                 volumes = [each for each in volumes if each.id in own]
             return ProjectVolumes(describe_connection(connection), volumes)
 
-    def missing_claims(self, names: Sequence[str]) -> list[str]:
+    def missing_pvcs(self, names: Sequence[str]) -> list[str]:
         with suppress(Forbidden):  # a backup does not need permission to read PVCs
             return [each for each in names if self.cluster.api.get(pvc_path(self.namespace, each)) is None]
         return []
@@ -194,7 +194,7 @@ class OperatorBackend:
             refusal = cancel_refusal(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
-            elif refusal is CancelRefusal.SWAPPING:
+            elif refusal is CancelRefusal.ROLLING_BACK:
                 undo = suggest(self._arguments, "rollback", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} reverts it.")
                 code = FAILED

@@ -21,7 +21,7 @@ class RunOrder(NamedTuple):
 
 
 class ProjectVolumes(NamedTuple):
-    whereabouts: str
+    location: str
     """A description of the cloud, project and region, for display."""
     volumes: Sequence[VolumeFacts]
 
@@ -38,7 +38,7 @@ class Backend(PlanningBackend, Protocol):
     def project(self) -> ProjectVolumes:
         """List the project's volumes with a request from this machine. Does not create the bank."""
 
-    def missing_claims(self, names: Sequence[str]) -> list[str]:
+    def missing_pvcs(self, names: Sequence[str]) -> list[str]:
         """Return the names of the PVCs among `names` that are known not to exist."""
 
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:

@@ -166,7 +166,7 @@ class LocalBackend:
     def project(self) -> ProjectVolumes:
         return ProjectVolumes(describe_connection(self._connection), OpenStackCinder(self._connection).volumes())
 
-    def missing_claims(self, names: Sequence[str]) -> list[str]:
+    def missing_pvcs(self, names: Sequence[str]) -> list[str]:
         return list(names)
 
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
@@ -206,7 +206,7 @@ class LocalBackend:
             _require_consistent_store(site.bank)
         _clean_up_earlier_runs(site, folder)
         if kind == VOLUME_BACKUP:
-            recorded_ids = {run.memory.backup_id for run in folder.all() if run.is_backup}
+            recorded_ids = {run.state.backup_id for run in folder.all() if run.is_backup}
             cinder, glance = OpenStackCinder(site.connection), OpenStackGlance(site.connection)
             delete_leftovers(cinder, glance, site.bank, recorded_ids, say)
 
@@ -329,17 +329,17 @@ def _run_and_report(
     for problem in skipped.values():
         say(f"Warning: {problem.message}.")
     for run in runs:
-        if (started := run.memory.started_at) and not (run.is_canceled and run in begun.outdated):
+        if (started := run.state.started_at) and not (run.is_canceled and run in begun.outdated):
             is_repeated = run in begun.outdated and any(each.server_id == run.server_id for each in begun.own)
             suffix = " A new backup of the current data follows." if is_repeated else ""
             say(f"Continuing {title(run.raw)}, which began at {format_time(started)}.{suffix}")
     try:
         is_interrupted = _run_with_progress(site, runs, arguments.timeout or math.inf)
         # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
-        results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
+        results = [run for run in runs if run not in begun.outdated or run.state.outcome is None]
         code = report_results([run.raw for run in results], arguments.output, {**skipped, **(problems or {})})
         # Until all runs have an outcome, a repeated command must find the volumes that are already restored.
-        is_decided = all(run.memory.outcome for run in runs)
+        is_decided = all(run.state.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
     finally:
         folder.close()
@@ -348,7 +348,7 @@ def _run_and_report(
         return INTERRUPTED
     if any(map(_has_internal_error, runs)):
         return BUG
-    outcomes = [outcome for run in results if (outcome := run.memory.outcome)]
+    outcomes = [outcome for run in results if (outcome := run.state.outcome)]
     if {each.reason for each in outcomes if each.phase is not Phase.COMPLETED} == {BANK_FULL}:
         return TRY_AGAIN  # as if the bank had been full from the start
     return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
@@ -377,7 +377,7 @@ def _quota_problem(run: FileRecords) -> ObjectProblem:
 
 
 def _has_internal_error(run: FileRecords) -> bool:
-    error = run.memory.last_error if run.memory.failures else None
+    error = run.state.last_error if run.state.failures else None
     return error is not None and error.reason == BrokenInvariant.default_reason
 
 

@@ -19,14 +19,14 @@ READY_TIMEOUT_SECONDS = 600
 def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: FollowOptions, began: float) -> int:
     """Wait for the Pods of rolled-back PVCs; return the exit code. --timeout counts from `began` (monotonic)."""
     restores = [PvcRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
-    titles = {each.claim: each.title for each in restores if each.is_swap}
+    titles = {each.pvc: each.title for each in restores if each.is_rollback}
     if not titles:
         return OK
     deadline = began + arguments.timeout if arguments.timeout else time.monotonic() + READY_TIMEOUT_SECONDS
     shown = ""
     while True:
         try:
-            found = pod_problems(cluster, titles, (each.claim for each in restores if each.swap.restarts_pods))
+            found = pod_problems(cluster, titles, (each.pvc for each in restores if each.rollback.restarts_pods))
         except Unavailable as error:
             found = {"the API server": error.message}
         except Forbidden as error:  # `wait` does not need permission to read Pods

@@ -61,7 +61,9 @@ def run_in_all_banks[Options: BankOptions](
         raise InvalidSpec(f"{banks.where} has no bank of a namespace", reason="BankNotFound")
     combined = combine(results) if combine else Result({})
     if failed := [each.namespace for each in results.banks if each.code != OK]:
-        say(f"Not successful in {len(failed)} of {len(results.banks)} banks: {format_names(failed, most=len(failed))}")
+        say(
+            f"Not successful in {len(failed)} of {len(results.banks)} banks: {format_names(failed, maximum=len(failed))}"
+        )
     document = {"clusterBank": banks.cluster_bank, "banks": [each.to_json() for each in results.banks]}
     codes = [combined.code, *(each.code for each in results.banks)]
     return Result({**document, **combined.document}, _most_urgent(codes))

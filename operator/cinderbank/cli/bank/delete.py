@@ -84,7 +84,7 @@ def _find_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> tup
         traces = find_traces_anywhere(bank.store, backup_id, site)
         row |= {"site": traces.site, "volumeID": traces.volume_id, "sizeBytes": None}
         return {**row, "storedBytes": None, "found": list(traces.found)}, traces
-    record = committed.seal
+    record = committed.commit_record
     row |= {"site": committed.key.site, "volumeID": committed.key.volume_id}
     row |= {"sizeBytes": record.size_bytes, "storedBytes": record.stored_bytes, "found": None}
     return row, None

@@ -132,7 +132,7 @@ def _export(bank: StoredBank, destination: Destination, arguments: ExportOptions
         bank.reporting(backup) as reader,
     ):
         export = Export(
-            reader.geometry, iter_pieces(reader), sink, arguments.workers or reader.flight(DEFAULT_WORKERS + 2)
+            reader.geometry, iter_pieces(reader), sink, arguments.workers or reader.pool(DEFAULT_WORKERS + 2)
         )
         export.write_all(lambda done: bar.show_bytes(done, description.size_bytes))
         sink.keep()

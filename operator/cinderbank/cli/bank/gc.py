@@ -32,14 +32,16 @@ DEFERRED_SPACE_HINT = (
 )
 
 _DEFAULTS = GcRules()
+_JSON_NAMES = {"uncommitted_backups": "unsealed_backups", "removed_tombstones": "removed_tombs"}
+"""The fields of GcReport that have another name in `-o json`."""
 _COUNTER_LABELS = {
     "mended_copies": "lost copies of metadata objects restored",
     "broken_sessions": "dead sessions ended",
     "broken_readers": "dead readers ended",
     "kept_dead_sessions": "dead sessions kept, as the store ignores If-None-Match or denies access",
-    "unsealed_backups": "dead sessions have a manifest: `cinderbank bank repair --run` makes backups of them",
+    "uncommitted_backups": "dead sessions have a manifest: `cinderbank bank repair --run` makes backups of them",
     "unknown_sessions": "unknown sessions are kept: `cinderbank bank repair` lists them",
-    "removed_tombs": "old tombstones deleted",
+    "removed_tombstones": "old tombstones deleted",
     "deferred_backups": f"deleted backups keep their space for up to {SETTLING_TIME.days} days, as listings can be stale",
 }
 
@@ -84,7 +86,7 @@ def gc(arguments: GcOptions) -> int:
         report = collect(bank.store, bank.site, bank.keys, rules, lambda text: bar.tell(0, text))
         hint = held_space_hint(bank.store)
     if arguments.output == "json":
-        formats.print_json(_with_camel_keys(asdict(report)))
+        formats.print_json(_with_camel_keys({_JSON_NAMES.get(name, name): it for name, it in asdict(report).items()}))
     else:
         _print_report(report)
     if hint:

@@ -81,11 +81,11 @@ def history(arguments: HistoryOptions) -> int:
         "firstObject": damage and damage.object_key,
         "wholeNow": len(histories) - len(affected),
         "at": at and format_exact_time(at),
-        "wholeThen": at and sum(it.is_whole_at(at) for it in histories),
+        "wholeThen": at and sum(it.is_intact_at(at) for it in histories),
         "beforeDamage": earlier and format_exact_time(earlier),
-        "wholeAtOtherTimes": sum(bool(it.whole_at and not (at and it.is_whole_at(at))) for it in affected),
+        "wholeAtOtherTimes": sum(bool(it.whole_at and not (at and it.is_intact_at(at))) for it in affected),
         "newestAtOtherTimes": [_history_row(it) for it in omitted],
-        "newerUnreadable": sum(bool(it.problem and at and it.sealed_at > at) for it in affected),
+        "newerUnreadable": sum(bool(it.problem and at and it.committed_at > at) for it in affected),
     }
     if problems := [it.problem for it in affected if it.problem]:
         formats.say(f"{len(problems)} backups could not be read: {problems[0]}")
@@ -109,7 +109,7 @@ def _history_row(backup: BackupHistory) -> dict[str, Any]:
         "backupID": backup.key.backup_id,
         "site": backup.key.site,
         "volumeID": backup.key.volume_id,
-        "sealed": backup.sealed_at,
+        "sealed": backup.committed_at,
         "lockedUntil": backup.locked_until,
         "state": backup.fate.value,
         "since": backup.hit_at,

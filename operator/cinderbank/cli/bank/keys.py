@@ -13,9 +13,9 @@ def keyring_or_new(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
     return bank.keys or bank.keyring_of([new], bank.open().bank_id)
 
 
-def warn_of_outdated_keys(ring: Keyring) -> None:
+def warn_of_outdated_keys(key_ring: Keyring) -> None:
     """Warn about keys that cannot decrypt new backups, because only the configured keys wrap the new data key."""
-    for problem in check_keys(ring.store, ring).problems:
+    for problem in check_keys(key_ring.store, key_ring).problems:
         print(problem, file=sys.stderr)
 
 

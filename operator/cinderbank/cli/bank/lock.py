@@ -62,14 +62,18 @@ def _lock_bank(arguments: LockOptions) -> Result:
             until = damage = None
             try:
                 commit = state.read_live_commit(bank.store, *key)
-                if commit is None or commit.seal.lock is None or commit.seal.lock.retention.until <= bank.now():
+                if (
+                    commit is None
+                    or commit.commit_record.lock is None
+                    or commit.commit_record.lock.retention.until <= bank.now()
+                ):
                     continue
-                until = commit.seal.locked_until
+                until = commit.commit_record.locked_until
                 if arguments.run:
                     with suppress(Forbidden):  # credentials may set locks without reading the lock configuration
                         require_enabled(bank.store)
-                    reader = BackupReader.of_seal(bank.store, *key.session, commit, bank.keys)
-                    retention = commit.seal.lock.retention
+                    reader = BackupReader.of_commit(bank.store, *key.session, commit, bank.keys)
+                    retention = commit.commit_record.lock.retention
                     lock_entire_backup(store, reader.manifest, reader.entries(), retention, bank.keys)
             except DataCorrupt as error:
                 damage = error.message

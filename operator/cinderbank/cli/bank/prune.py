@@ -41,7 +41,7 @@ from cinderbank.facts import BackupId, ChunkPresence, PointKey
 from cinderbank.lineage import IMPORTER_TAG, NOT_OWNER
 from cinderbank.policy import retention
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
-from cinderbank.policy.volume_selection import ChildState
+from cinderbank.policy.volume_selection import PolicyBackupState
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,7 +111,7 @@ def prune(arguments: PruneOptions) -> int:
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
-    unusable = [backups[each.child.name] for each in verdicts if each.child.state is ChildState.LOST]
+    unusable = [backups[each.child.name] for each in verdicts if each.child.state is PolicyBackupState.LOST]
     for point in unusable[:10]:
         formats.say(f"{point}: {point.problem}")
     if unusable:
@@ -202,7 +202,7 @@ def _plan_retention(
         ids = [BackupId(each) for each in sorted(unchecked)]
         for backup_id, chunks in zip(ids, map_parallel(partial(_find_chunks, bank), ids), strict=True):
             row = backups[backup_id]
-            if not chunks.is_whole:
+            if not chunks.is_intact:
                 timed_out = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
                 fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
                 backups[backup_id] = replace(row, fault=fault)

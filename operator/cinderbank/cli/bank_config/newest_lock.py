@@ -20,19 +20,19 @@ def find_newest_lock(stores: Sequence[ObjectStore]) -> LockSetting | None:
     if not declared or declared[0] is None:
         return None
     newest = declared[0]
-    mode, most_days = newest.retention.mode, _most_days(newest)
+    mode, max_days = newest.retention.mode, _max_days(newest)
     if newest.days:
         # Anybody who can write to the bank can forge the number, so it must fit the lock. A transfer takes up a day.
-        days = min(newest.days, most_days + TRANSFER_MARGIN.days)
+        days = min(newest.days, max_days + TRANSFER_MARGIN.days)
     else:
         # Version 0.6.0 recorded only the end of the lock, which is rounded up to that of a generation. The backup that
         # was made last in a generation comes closest to the setting. A much shorter lock had another setting.
-        estimates = (_most_days(each) for each in declared if each and each.retention.mode is mode)
-        days = min(each for each in estimates if each > most_days - GENERATION_DAYS)
+        estimates = (_max_days(each) for each in declared if each and each.retention.mode is mode)
+        days = min(each for each in estimates if each > max_days - GENERATION_DAYS)
     return LockSetting(mode, min(max(days, 1), MAX_LOCK_DAYS))
 
 
-def _most_days(lock: DeclaredLock) -> int:
+def _max_days(lock: DeclaredLock) -> int:
     return (lock.retention.until - lock.since - TRANSFER_MARGIN).days
 
 
@@ -43,5 +43,5 @@ def _newest_declarations(stores: Sequence[ObjectStore]) -> list[DeclaredLock | N
     for key, store in heapq.nlargest(MAX_RECORDS, listed, key=lambda pair: pair[0].backup_id):
         with suppress(DataCorrupt):  # a damaged record says nothing about the setting
             if committed := state.read_ok_commit(store, *key):
-                found.append(committed.seal.lock)
+                found.append(committed.commit_record.lock)
     return found

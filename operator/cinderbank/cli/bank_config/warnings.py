@@ -39,7 +39,7 @@ def lock_warning(lock: LockSetting, chunk_size_mib: int) -> str:
         else "Credentials with s3:BypassGovernanceRetention can remove such a lock. On MinIO, so can this site's."
     )
     return (
-        f"Each new backup is locked for {lock.days} to {lock.most_days} days in {lock.mode} mode. {who} You pay for its data"
+        f"Each new backup is locked for {lock.days} to {lock.max_days} days in {lock.mode} mode. {who} You pay for its data"
         " that long, even if it is deleted or was made by mistake. Unchanged data costs one request per chunk every"
         f" {lock.generation_days} days: {(1 << 20) // chunk_size_mib:,} for a TiB. Space is freed only by a lifecycle rule,"
         " which `cinderbank bank policy --lifecycle` prints."

@@ -140,7 +140,7 @@ def _result_rows(move: NamespaceMove) -> Iterator[Row]:
             "snapshotAt": backup.snapshot_taken_at,
             "backupID": backup.backup_id,
             "volumeID": restore.view.status.created_volume_id,
-            "retained": restore.swap.old_volume or None,
+            "retained": restore.rollback.old_volume or None,
             "restore": restore.name,
         }
 
@@ -149,10 +149,10 @@ def _next_steps(move: NamespaceMove) -> Lines:
     plan = move.plan
     readiness = SyncReadiness()
     for pvc, restore in move.restores.items():
-        if not restore.is_swap:
+        if not restore.is_rollback:
             readiness.add(f"{plan.namespace}/{pvc}", restore)
     yield from (("Note:", text) for text in readiness.notes())
-    if replaced := [each for each in move.restores.values() if each.swap.old_volume]:
+    if replaced := [each for each in move.restores.values() if each.rollback.old_volume]:
         undo = _command(plan.target, "cinderbank", "rollback", "--undo", replaced[0].title)
         yield "Old volumes:", f"{undo} gives them back to the target's PVCs. To return to the source, move back instead"
     if standbys := sorted({it.name for each in move.restores.values() if (it := each.view.status.standby)}):

@@ -57,18 +57,18 @@ def show_restore_plan(
 
 
 def print_plan(
-    sheet: PlanTable, arguments: BackendOptions, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
+    table: PlanTable, arguments: BackendOptions, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
 ) -> None:
     """Print a plan, to stdout in a dry run and otherwise to stderr. `fields` extend the JSON, `lines` the text."""
     as_of = arguments.wanted_backups.as_of
     if arguments.dry_run and arguments.output == "json":
-        refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
+        refused = [{"name": label, **asdict(problem)} for label, problem in table.problems.items()]
         document = {
             "asOf": as_of,
             "context": kube_context.context_name(),
-            "clouds": sheet.clouds,
-            "plan": sheet.rows,
-            "warnings": sheet.warnings,
+            "clouds": table.clouds,
+            "plan": table.rows,
+            "warnings": table.warnings,
             "problems": refused,
         }
         print_json({**document, **(fields or {})})
@@ -76,12 +76,12 @@ def print_plan(
     with redirect_stdout(sys.stdout if arguments.dry_run else sys.stderr):
         if as_of:
             print(f"The newest backups up to {format_local_and_utc(as_of)}:")
-        print_table(sheet.columns, sheet.rows)
+        print_table(table.columns, table.rows)
         print_labeled([kube_context.plan_line()])
-        print_labeled([*(("Cloud:", each) for each in sheet.clouds), *lines])
-        print_labeled(("Warning:", text) for text in sheet.warnings_for_text())
-        print_problems("Not possible:", sheet.problems.items(), sys.stdout)
-        print_labeled(("Attention:", text) for text in sheet.reminders)
+        print_labeled([*(("Cloud:", each) for each in table.clouds), *lines])
+        print_labeled(("Warning:", text) for text in table.warnings_for_text())
+        print_problems("Not possible:", table.problems.items(), sys.stdout)
+        print_labeled(("Attention:", text) for text in table.reminders)
 
 
 def print_reminders(plan: PlanTable) -> None:

@@ -60,7 +60,7 @@ def _resume(cluster: Cluster, arguments: BackendOptions, earlier: RollbackRestor
 
 
 def _cancel_set(cluster: Cluster, arguments: BackendOptions, found: RollbackRestores) -> bool:
-    say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.claims)}.")
+    say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.pvcs)}.")
     for each in found.members:
         if not each.has_ended and not each.is_given_up:
             cluster.api.merge_patch(cluster.path(each.raw), {"spec": {"cancel": True}})
@@ -97,19 +97,21 @@ def _follow_rollback(cluster: Cluster, arguments: BackendOptions, restores: list
 
 
 def _print_retained_volumes(arguments: BackendOptions, completed: Sequence[PvcRestore]) -> None:
-    kept = [each for each in completed if each.swap.old_volume]
+    kept = [each for each in completed if each.rollback.old_volume]
     if not kept:
         return
     with redirect_stdout(sys.stderr if arguments.output == "json" else sys.stdout):
         who = "an administrator deletes" if completed[0].view.spec.cloud_credentials_ref.cluster_bank else "you delete"
         print(f"\nThe previous volumes of the PVCs are retained until {who} them (docs/rollback.md):")
-        rows = ({"claim": it.claim, "retained": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
+        rows = (
+            {"claim": it.pvc, "retained": it.rollback.old_volume, "volumeID": it.rollback.old_volume_id} for it in kept
+        )
         print_table("claim retained volumeID", rows)
         print_labeled([("To undo:", suggest(arguments, "rollback", "--undo", kept[0].title))], width=9)
 
 
 def _print_already_undone(arguments: BackendOptions, undos: Sequence[PvcRestore]) -> None:
-    text = f"This rollback is already undone, so nothing is changed: {format_names([each.claim for each in undos])}."
+    text = f"This rollback is already undone, so nothing is changed: {format_names([each.pvc for each in undos])}."
     if undos[0].undoes:
         text += f" {suggest(arguments, 'rollback', '--undo', undos[0].title)} reverts the undo."
     if arguments.dry_run:

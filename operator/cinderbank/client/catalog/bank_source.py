@@ -104,7 +104,7 @@ class BankSource:
 
 def is_of_namespace(backup: Backup, namespace: str) -> bool:
     """Return False if the backup names a PVC of another namespace. A team can write any tags into its backups."""
-    return backup.last_claim is None or backup.last_claim[0] == namespace
+    return backup.last_pvc is None or backup.last_pvc[0] == namespace
 
 
 @dataclass(kw_only=True)

@@ -23,19 +23,19 @@ SAMPLES_PER_VOLUME = 3
 """The newest backup of a volume may be damaged, or be part of an incomplete set."""
 
 
-def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[list[Backup], list[RunWarning]]:
-    """Read the newest `most` backups, and each volume's last few that began before `until`, so that no volume is
+def sample_bank(bank: StoredBank, maximum: int, until: datetime | None) -> tuple[list[Backup], list[RunWarning]]:
+    """Read the newest `maximum` backups, and each volume's last few that began before `until`, so that no volume is
     missed. Also return a warning if others are left out."""
-    newest = StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now())
+    newest = StoredCatalog(bank).newest(CatalogFilter(maximum), frozenset(), bank.now())
     keys = dict.fromkeys(newest.keys)
-    if len(keys) < most:
+    if len(keys) < maximum:
         return read_backups(bank, newest.keys), []
     end = volume_listing.END_ID if until is None else first_id(until)
     for site in state.list_sites(bank.store):
         for volume in volume_listing.list_site(bank.store, site, bank.now()).volumes.values():
             keys |= dict.fromkeys(islice(volume.newest_first(end), SAMPLES_PER_VOLUME))
     message = (
-        f"only the newest {most:,} backups and the last {SAMPLES_PER_VOLUME} of each volume were searched; --as-of"
+        f"only the newest {maximum:,} backups and the last {SAMPLES_PER_VOLUME} of each volume were searched; --as-of"
         " finds earlier ones"
     )
     return read_backups(bank, list(keys)), [RunWarning(NOT_ALL_SEARCHED, message)] if newest.backups > len(keys) else []
@@ -119,7 +119,7 @@ class NoSuchVolume(SourceGone):
 def find_volumes_named(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
     """Return the volumes that have this name or PVC in their first or last backups, or raise SourceGone."""
     points = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
-    names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in points)
+    names = ((each, (each.name, "/".join(each.pvc or ()), (each.pvc or ("", ""))[1])) for each in points)
     if found := sorted({each.key.volume_id for each, aliases in names if name in aliases}):
         return found
     message = f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names."

@@ -20,7 +20,7 @@ from cinderbank.kube.standby_backups import recovery_points
 def source_pvc_of(raw: Raw) -> str:
     """Return NAMESPACE/NAME of the PVC that a RecoveryPoint or a VolumeBackup has backed up, or ""."""
     if raw["kind"] != VOLUME_BACKUP:
-        return RecoveryPoint(raw).status.claim or ""
+        return RecoveryPoint(raw).status.pvc or ""
     backup = VolumeBackup(raw)
     return "/".join(
         lineage.source_pvc(selector_tags(backup), or_empty(backup.status.source, SourceVolume).metadata) or ()

@@ -64,7 +64,7 @@ def examine(
 
 
 def _format_few(names: Sequence[str]) -> str:
-    return format_names(names, most=MAX_NAMES_SHOWN)
+    return format_names(names, maximum=MAX_NAMES_SHOWN)
 
 
 def _check_crds(cluster: Cluster) -> Iterator[Finding]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from cinderbank.errors import CinderbankError, Forbidden, Unavailable, needs_human
+from cinderbank.errors import CinderbankError, Forbidden, Unavailable, requires_user
 
 if TYPE_CHECKING:
     from cinderbank.client.advice import ObjectProblem
@@ -36,7 +36,7 @@ def run_check(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
 
 
 def is_unreachable(error: CinderbankError) -> bool:
-    return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
+    return isinstance(error, Unavailable) and not requires_user(error.reason, retryable=True)
 
 
 def format_problem(problem: ObjectProblem) -> str:

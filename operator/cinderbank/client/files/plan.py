@@ -139,7 +139,7 @@ def _backed_up_pvc(cluster: Cluster, request: UserRestoreRequest, bank_name: str
     if request.pvc:
         return request.pvc[0].rpartition("/")[2]
     listed = (each for each in list_in_cluster(cluster, bank_name) if each.backup_id == backup.backup_id)
-    pvc = next(listed, backup).claim
+    pvc = next(listed, backup).pvc
     return pvc[1] if pvc else ""
 
 

@@ -89,7 +89,7 @@ def _list_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, st
 
 def _list_reserved_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, str]]:
     restores = map(PvcRestore, cluster.all(VOLUME_RESTORE, everywhere=request.all_namespaces))
-    return ((each.view.metadata.namespace, each.claim) for each in restores if is_pending(each))
+    return ((each.view.metadata.namespace, each.pvc) for each in restores if is_pending(each))
 
 
 def _find_pvcs(source: Cluster, request: MoveRequest) -> dict[str, list[str]]:

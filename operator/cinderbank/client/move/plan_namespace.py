@@ -95,7 +95,7 @@ def _add_pvc(plan: NamespacePlan, name: str) -> None:
 
 def _has_reserved_its_volume(plan: NamespacePlan, restore: PvcRestore) -> bool:
     """Return True if the restore only has to see its PVC bound, which exists or is created by the move."""
-    volume_name = plan.source.volume_name(restore.claim)
+    volume_name = plan.source.volume_name(restore.pvc)
     return is_pending(restore) and bool(volume_name) and volume_name == plan.source.history.new_volume(restore)
 
 
@@ -111,7 +111,7 @@ def _why_not_movable(plan: NamespacePlan, name: str) -> str:
 
 def _old_volume(plan: NamespacePlan, name: str) -> str:
     earlier = plan.state.unfinished(name)
-    if earlier and earlier.is_swap:
+    if earlier and earlier.is_rollback:
         return earlier.target.old_volume or ""  # the PVC is missing for a moment, and gets this back if we cancel
     return plan.target.volume_name(name)
 
@@ -170,8 +170,13 @@ def _check_direction(plan: NamespacePlan, name: str, source_id: str, target_id: 
     doubt = why_not_replaceable(plan.ancestry, source_id, target_id) or _use_since_last_move(plan, target_id)
     if not doubt:
         return
-    giver = plan.target.history.giver(name, plan.pvcs[name].old_volume)
-    if plan.interrupted and giver and plan.state.is_own(giver) and restored_volume_id(giver) == source_id:
+    restore_that_provided = plan.target.history.restore_that_provided(name, plan.pvcs[name].old_volume)
+    if (
+        plan.interrupted
+        and restore_that_provided
+        and plan.state.is_own(restore_that_provided)
+        and restored_volume_id(restore_that_provided) == source_id
+    ):
         doubt = (
             "an unfinished move has already given the target a volume, but a new final run is needed. Replacing that"
             " volume again is safe if no application has used it"
@@ -252,8 +257,8 @@ def _deleted_pvcs(plan: NamespacePlan) -> list[str]:
     last_at = max((each.at for each in listed), default=None)
     deleted = set()
     for backup in listed:
-        if last_at and backup.claim and last_at - backup.at <= MAX_ORIGINAL_LAG:
-            namespace, name = backup.claim
+        if last_at and backup.pvc and last_at - backup.at <= MAX_ORIGINAL_LAG:
+            namespace, name = backup.pvc
             if namespace == plan.namespace and name not in plan.source.pvcs:
                 deleted.add(name)
     return sorted(deleted)

@@ -37,7 +37,7 @@ def _check_resource_quota(plan: NamespacePlan) -> None:
     if not plan.quota_needs or "clusterBank" not in target.bank.credentials:
         return
     bound = {target.cinder_id(target.volume_name(each)) for each in target.pvcs}
-    retained = {each.swap.old_volume_id for each in target.history.by_name.values() if each.is_completed} - bound
+    retained = {each.rollback.old_volume_id for each in target.history.by_name.values() if each.is_completed} - bound
     volumes = [
         UnchargedVolume(it.size_gib, it.volume_type) for it in target.project.volumes.values() if it.id in retained
     ]

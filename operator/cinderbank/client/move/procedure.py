@@ -226,7 +226,7 @@ class NamespaceMove:
         self._may_have_restores = True  # before the request, whose answer may be lost
         for body in state.build(checked):
             restore = PvcRestore(create_once(self._target, body))
-            self.restores[restore.claim] = restore
+            self.restores[restore.pvc] = restore
 
     def _wait_until_restored(self) -> Steps[None]:
         while True:
@@ -412,7 +412,7 @@ class NamespaceMove:
             return []  # their data is outdated
         healthy = [each for each in (self.restores or self.plan.underway).values() if not is_stalled(each.raw)]
         if reason == PVC_IN_USE:
-            return [each.name for each in healthy if not each.is_swap]  # a rollback would delete the new Pods
+            return [each.name for each in healthy if not each.is_rollback]  # a rollback would delete the new Pods
         return [each.name for each in healthy]
 
     def _has_target_changed(self, attempt: Attempt) -> bool:
@@ -443,7 +443,7 @@ class NamespaceMove:
         """Yield the running restores of these PVCs and of the attempt. Other reservations are of completed moves."""
         attempted = self._attempt.volumes if self._attempt else {}
         for each in state.own():
-            is_affected = each.is_swap or each.claim in self.plan.pvcs or restored_volume_id(each) in attempted
+            is_affected = each.is_rollback or each.pvc in self.plan.pvcs or restored_volume_id(each) in attempted
             if is_affected and not each.has_ended:
                 yield each
 

@@ -18,7 +18,7 @@ def is_pending(restore: PvcRestore) -> bool:
     """Return True if a restore has reserved a volume for its PVC, or is still going to."""
     if restore.view.spec.dry_run or restore.has_ended or restore.is_given_up:
         return False
-    if is_files_pvc_name(restore.claim):
+    if is_files_pvc_name(restore.pvc):
         return False  # `cinderbank files` only reads this copy of a backup, and Kubernetes deletes it
     return restore.target.mode is PvcMode.RESERVE
 
@@ -26,7 +26,7 @@ def is_pending(restore: PvcRestore) -> bool:
 def pending_reservations(history: RestoreHistory) -> dict[str, PvcRestore]:
     """Return them by PVC. Of two for one PVC, a finished one counts."""
     pending = sorted(filter(is_pending, history.by_name.values()), key=lambda each: is_reserved(each.raw))
-    return {each.claim: each for each in pending}
+    return {each.pvc: each for each in pending}
 
 
 def pvc_for(reservation: PvcRestore) -> Raw:

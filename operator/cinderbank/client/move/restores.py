@@ -36,13 +36,13 @@ def is_ready_for_pods(restore: PvcRestore) -> bool:
 class TargetState:
     """The restores and PVCs of the target's namespace at one moment."""
 
-    order: str
+    request_id: str
     history: RestoreHistory
     volumes: Mapping[str, str]
     """The PersistentVolume of each PVC that exists; empty for one that has none."""
 
     def is_own(self, restore: PvcRestore) -> bool:
-        return restore.view.metadata.labels.get(ORDER_LABEL) == self.order
+        return restore.view.metadata.labels.get(ORDER_LABEL) == self.request_id
 
     def own(self) -> list[PvcRestore]:
         return [each for each in self.history.by_name.values() if self.is_own(each)]
@@ -52,7 +52,7 @@ class TargetState:
 
     def is_in_force(self, restore: PvcRestore) -> bool:
         """Return True if the PVC is bound to the volume of this restore."""
-        volume = self.volumes.get(restore.claim)
+        volume = self.volumes.get(restore.pvc)
         return bool(volume) and volume == self.history.new_volume(restore)
 
     def restores_of(self, final_backups: Mapping[str, Raw]) -> dict[str, PvcRestore]:
@@ -60,18 +60,18 @@ class TargetState:
         found = {}
         for restore in self.own():
             named = restore.view.spec.source.bank
-            final_id = VolumeBackup(final_backups.get(restore.claim)).status.backup_id
+            final_id = VolumeBackup(final_backups.get(restore.pvc)).status.backup_id
             if named and final_id and named.backup_id == final_id and self._delivers(restore):
-                found[restore.claim] = restore
+                found[restore.pvc] = restore
         return found
 
     def _delivers(self, restore: PvcRestore) -> bool:
         if restore.is_completed:
             return self.is_in_force(restore)  # not after an undo, or if the PVC was deleted
-        if rollback := self.history.swap_of(restore.name):
+        if rollback := self.history.rollback_of(restore.name):
             return not rollback.is_failing
         # A PVC that was created before its reservation has got an empty volume.
-        has_other_volume = bool(self.volumes.get(restore.claim)) and not self.is_in_force(restore)
+        has_other_volume = bool(self.volumes.get(restore.pvc)) and not self.is_in_force(restore)
         return not restore.is_given_up and not has_other_volume
 
     def build(self, plans: Iterable[PlannedRestore]) -> list[Raw]:
@@ -85,15 +85,15 @@ class TargetState:
             # A controller looks for its PVCs by their labels, and would not take a reserved volume.
             must_create = each.label not in self.volumes and operator_managed.must_create_pvc(each)
             body = build_reservation(self.history, operator_managed.with_create_mode(each) if must_create else each)
-            bodies.append(deep_merge(body, {"metadata": {"labels": {ORDER_LABEL: self.order}}}))
+            bodies.append(deep_merge(body, {"metadata": {"labels": {ORDER_LABEL: self.request_id}}}))
         return [*bodies, *self._build_rollback(replacements)]
 
     def _build_rollback(self, specs: Mapping[str, Raw]) -> list[Raw]:
-        name = self.history.new_set_name(self.order, specs)
+        name = self.history.new_set_name(self.request_id, specs)
         members = dict(specs)
-        begun = self.history.unfinished(self.order)
+        begun = self.history.unfinished(self.request_id)
         if begun and len(begun.members) < begun.size:
             # The command was killed while it created this set. Its members may already have taken standby volumes.
             name = begun.name
-            members |= {each.claim: each.raw["spec"] for each in begun.members}
-        return [body for pvc, body in build_set_members(name, self.order, members).items() if pvc in specs]
+            members |= {each.pvc: each.raw["spec"] for each in begun.members}
+        return [body for pvc, body in build_set_members(name, self.request_id, members).items() if pvc in specs]

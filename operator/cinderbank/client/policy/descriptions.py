@@ -110,7 +110,7 @@ def _describe_pattern(pattern: VolumePattern) -> Iterator[str]:
         yield "all volumes" if "*" in names else f"volumes named {format_names(names)}"
     if ids := pattern.volume_ids:
         noun = "volumes" if len(ids) > 1 else "volume"
-        yield f"{noun} {format_names(ids, most=3)}"
+        yield f"{noun} {format_names(ids, maximum=3)}"
     if pattern.metadata:
         yield f"volumes with the metadata {format_labels(pattern.metadata)}"
     if servers := pattern.servers:

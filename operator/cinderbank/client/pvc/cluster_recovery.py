@@ -317,7 +317,7 @@ def _without[P: (RecoveryPlan, NamespacePlan)](plan: P, labels: Set[str]) -> P:
 
 def _has_pvcs(points: Collection[Backup], site: str | None, namespace: str) -> bool:
     """Return True if the site has backups of PVCs. Raises InvalidSpec if only others have, or if none can be read."""
-    of_pvcs = [each for each in points if each.last_claim or each.unreadable]
+    of_pvcs = [each for each in points if each.last_pvc or each.unreadable]
     if not of_pvcs:
         return False
     wanted = [each for each in of_pvcs if site in (None, each.key.site)]

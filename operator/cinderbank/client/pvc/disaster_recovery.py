@@ -21,9 +21,9 @@ from cinderbank.runs.pvc.interface import is_object_name
 
 @dataclass(frozen=True, slots=True)
 class BankPvcs:
-    claims: Mapping[str, Mapping[str, Sequence[str]]]
+    pvcs: Mapping[str, Mapping[str, Sequence[str]]]
     """The source namespaces of each PVC, by target namespace and PVC name. More than one is a conflict."""
-    without_claim: Sequence[Backup]
+    without_pvc: Sequence[Backup]
     """The newest backup of each volume that never had a PVC."""
     unreadable: Sequence[Backup]
     """A backup of each volume of which none can be read. It may have had any PVC."""
@@ -35,7 +35,7 @@ def find_bank_pvcs(points: Sequence[Backup], namespaces: Mapping[str, str]) -> B
     sources_of: dict[tuple[str, str], set[str]] = defaultdict(set)
     volumes, without_pvc = group_by_volume(points), []
     for own in volumes.values():
-        pvcs = {it for each in own if (it := each.last_claim) and all(map(is_object_name, it))}
+        pvcs = {it for each in own if (it := each.last_pvc) and all(map(is_object_name, it))}
         for namespace, name in pvcs:
             sources_of[namespaces.get(namespace, namespace), name].add(namespace)
         if not pvcs:
@@ -50,25 +50,25 @@ def find_bank_pvcs(points: Sequence[Backup], namespaces: Mapping[str, str]) -> B
 def pvcs_never_seen_bound(points: Iterable[Backup]) -> set[tuple[str, str]]:
     """Return the PVCs that appear only as the former PVC of a volume: no backup shows them bound."""
     readable = [each for each in points if not each.unreadable]
-    return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
+    return {each.last_pvc for each in readable if each.last_pvc} - {each.pvc for each in readable}
 
 
 def abandoned_pvcs(points: Sequence[Backup]) -> set[tuple[str, str]]:
     """Return the PVCs that have missed the last two daily runs of each site that had them."""
     readable = [each for each in points if not each.unreadable]
     last_at = last_backup_by_site(readable, None)
-    recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= MAX_ORIGINAL_LAG}
-    return {each.last_claim for each in readable if each.last_claim} - recent
+    recent = {each.last_pvc for each in readable if last_at[each.key.site] - each.at <= MAX_ORIGINAL_LAG}
+    return {each.last_pvc for each in readable if each.last_pvc} - recent
 
 
-def find_creating_restore(history: RestoreHistory, claim: str, volume: str) -> PvcRestore | None:
-    found = (it for it in reversed(history.into(claim)) if history.new_volume(it) == volume and not it.undoes)
+def find_creating_restore(history: RestoreHistory, pvc: str, volume: str) -> PvcRestore | None:
+    found = (it for it in reversed(history.into(pvc)) if history.new_volume(it) == volume and not it.undoes)
     return next(found, None)
 
 
-def is_restored(history: RestoreHistory, claim: str, volume: str) -> bool:
+def is_restored(history: RestoreHistory, pvc: str, volume: str) -> bool:
     """Return True if this PersistentVolume of the PVC has data from a backup, or is about to."""
-    restore = find_creating_restore(history, claim, volume)
+    restore = find_creating_restore(history, pvc, volume)
     return not restore.view.status.is_empty if restore else volume.startswith(persistent_volume_name(""))
 
 
@@ -83,8 +83,8 @@ def other_volume_problem(volume: str, replace_command: str, waiting: PvcRestore 
     )
 
 
-def with_reserve_mode(spec: Raw, claim: str) -> Raw:
-    target = {"persistentVolumeClaim": {"name": claim, "mode": PvcMode.RESERVE.value}}
+def with_reserve_mode(spec: Raw, pvc: str) -> Raw:
+    target = {"persistentVolumeClaim": {"name": pvc, "mode": PvcMode.RESERVE.value}}
     return deep_merge(with_reclaim_default(spec), {"target": target})
 
 

@@ -21,7 +21,7 @@ class SelectedPvcs(NamedTuple):
     names: list[str]
     idle: frozenset[str] = frozenset()
     """The PVCs of replicas that are scaled down, while others run."""
-    least_gib: tuple[tuple[str, int], ...] = ()
+    min_gib: tuple[tuple[str, int], ...] = ()
     """What each PVC requests when its StatefulSet creates it again."""
 
 
@@ -107,7 +107,7 @@ def pvcs_of_stateful_set(found: Raw, existing: Iterable[str]) -> SelectedPvcs:
 
 def require_template_size(selected: SelectedPvcs, planned_gib: Mapping[str, int]) -> None:
     """Raise InvalidSpec if a template requests more than the new volume has: its PVC would get an empty volume."""
-    for name, min_gib in selected.least_gib:
+    for name, min_gib in selected.min_gib:
         if planned_gib.get(name, min_gib) < min_gib:
             raise InvalidSpec(
                 f"the StatefulSet creates the PVC {name} with {min_gib} GiB, but the restored volume would have"
@@ -116,7 +116,7 @@ def require_template_size(selected: SelectedPvcs, planned_gib: Mapping[str, int]
             )
 
 
-def find_pods_using(cluster: Cluster, claims: Collection[str]) -> list[PvcUser]:
+def find_pods_using(cluster: Cluster, pvcs: Collection[str]) -> list[PvcUser]:
     """Return the scheduled Pods that use one of these PVCs. Raises Forbidden."""
     with _explain_forbidden(cluster, "list pods"):
         found = [
@@ -124,7 +124,7 @@ def find_pods_using(cluster: Cluster, claims: Collection[str]) -> list[PvcUser]:
             for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods")
             if value_at(pod, "spec.nodeName")
             if any(
-                value_at(each, "persistentVolumeClaim.claimName") in claims
+                value_at(each, "persistentVolumeClaim.claimName") in pvcs
                 for each in value_at(pod, "spec.volumes") or ()
             )
         ]

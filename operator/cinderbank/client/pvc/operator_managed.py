@@ -46,9 +46,9 @@ def creation_problem(
     owner = recorded_owner(own.tags) if own else ""
     if early := sorted(name for name, other in owners.items() if name == pvc or (owner and other == owner)):
         return explain_reason("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
-    in_runs = (it for it in of_site if own and it.claim == own.claim and it.at <= own.at and any(_policy_and_run(it)))
+    in_runs = (it for it in of_site if own and it.pvc == own.pvc and it.at <= own.at and any(_policy_and_run(it)))
     last = max(in_runs, key=lambda it: it.at, default=own)
-    if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
+    if later := sorted({it.pvc[1] for it in of_site if own and last and it.pvc and _outlives(it, own, last)}):
         return explain_reason(
             "ClaimOutdated", f"these PVCs were backed up again after its last backup: {format_names(later)}"
         )
@@ -58,11 +58,11 @@ def creation_problem(
 def _outlives(other: Backup, own: Backup, last: Backup) -> bool:
     """Return True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that
     a policy made of the PVC of `own`, or else `own`."""
-    if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
+    if other.at <= own.at or not other.pvc or not own.pvc or other.pvc == own.pvc:
         return False
     (policy, run), (own_policy, own_run) = _policy_and_run(other), _policy_and_run(last)
     owner = recorded_owner(own.tags)
-    if (other.claim[0], policy) != (own.claim[0], own_policy) or (owner and owner != recorded_owner(other.tags)):
+    if (other.pvc[0], policy) != (own.pvc[0], own_policy) or (owner and owner != recorded_owner(other.tags)):
         return False
     return run > own_run if policy else other.at - own.at > MAX_ORIGINAL_LAG
 

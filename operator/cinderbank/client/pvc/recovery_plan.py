@@ -123,7 +123,7 @@ def assess_readiness(parts: Mapping[str, NamespacePlan], request: ReserveRequest
     readiness = SyncReadiness()
     for namespace, part in parts.items() if checks_creators(request) else ():
         planned = {each.label: each for each in part.restores if not each.problem}
-        begun = {f"{namespace}/{it.claim}": it for it in map(PvcRestore, (*part.completed, *part.running.values()))}
+        begun = {f"{namespace}/{it.pvc}": it for it in map(PvcRestore, (*part.completed, *part.running.values()))}
         latest: dict[str, PvcRestore | PlannedRestore] = {**begun, **planned}
         for label, restore in latest.items():
             readiness.add(label, restore)

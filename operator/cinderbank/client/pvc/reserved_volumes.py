@@ -43,4 +43,4 @@ def _is_intact(raw: Raw | None, restore: PvcRestore) -> bool:
     if volume.deleting or volume.phase in ("Released", "Failed"):
         return False  # Kubernetes binds it to no further PVC
     metadata = restore.view.metadata
-    return volume.restore_uid == metadata.uid and volume.names_claim(metadata.namespace, restore.claim)
+    return volume.restore_uid == metadata.uid and volume.names_pvc(metadata.namespace, restore.pvc)

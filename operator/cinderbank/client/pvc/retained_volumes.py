@@ -124,7 +124,7 @@ def _from_restores(restores: Iterable[Raw]) -> Iterator[Retained]:
             if restore.is_given_up:
                 continue
             retained.pop(history.new_volume(restore), None)  # an undo takes its volume back
-            if restore.is_completed and (name := restore.swap.old_volume):
-                volume_id = restore.swap.old_volume_id
-                retained[name] = Retained(namespace, restore.claim, name, volume_id, is_confirmed=False)
+            if restore.is_completed and (name := restore.rollback.old_volume):
+                volume_id = restore.rollback.old_volume_id
+                retained[name] = Retained(namespace, restore.pvc, name, volume_id, is_confirmed=False)
         yield from retained.values()

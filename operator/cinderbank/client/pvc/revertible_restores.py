@@ -18,12 +18,12 @@ class UndoSelection:
     notes: list[str] = field(default_factory=list)
 
 
-def select_for_pvcs(history: RestoreHistory, claims: Sequence[str], volumes: Mapping[str, str]) -> UndoSelection:
+def select_for_pvcs(history: RestoreHistory, pvcs: Sequence[str], volumes: Mapping[str, str]) -> UndoSelection:
     """Select for an undo the rollback that is in force for each PVC, but never an undo. Raises InvalidSpec."""
     found, rollbacks, others = UndoSelection(), dict[str, RollbackRestores](), list[str]()
-    for pvc in claims:
-        restore = history.giver(pvc, volumes.get(pvc, ""))
-        if restore is None or (rollback := history.swap_of(restore.name)) is None:
+    for pvc in pvcs:
+        restore = history.restore_that_provided(pvc, volumes.get(pvc, ""))
+        if restore is None or (rollback := history.rollback_of(restore.name)) is None:
             others.append(pvc)
         elif _is_net_undo(history, restore):
             found.already.append(restore)
@@ -37,41 +37,43 @@ def select_for_pvcs(history: RestoreHistory, claims: Sequence[str], volumes: Map
         )
     for rollback in rollbacks.values():
         members = _completed_members(rollback)
-        if omitted := [it.claim for it in members if it.claim not in claims or not _is_in_force(history, it, volumes)]:
+        if omitted := [it.pvc for it in members if it.pvc not in pvcs or not _is_in_force(history, it, volumes)]:
             raise InvalidSpec(
-                f"{members[0].title} rolled back {format_names(rollback.claims)} together, but this would leave out"
+                f"{members[0].title} rolled back {format_names(rollback.pvcs)} together, but this would leave out"
                 f" {format_names(omitted)}. To undo the whole set, use `--undo {members[0].title}` alone",
                 reason="SetNotWhole",
             )
         _add_restores(found, members)
-    if unchanged := [*others, *(each.claim for each in found.already)]:
+    if unchanged := [*others, *(each.pvc for each in found.already)]:
         found.notes.append(f"not changed, because they have no rollback to undo: {format_names(unchanged)}")
     return _require_any(found)
 
 
 def select_for_restore(history: RestoreHistory, name: str, volumes: Mapping[str, str]) -> UndoSelection:
     """Select for an undo the set of this restore, which may itself be an undo. Raises SourceGone, InvalidSpec."""
-    if (rollback := history.swap_of(name)) is None:
+    if (rollback := history.rollback_of(name)) is None:
         raise SourceGone(
             f"there is no VolumeRestore {name!r} with the mode Replace; `cinderbank get restores` lists all"
         )
     found, members = UndoSelection(), _completed_members(rollback)
-    reverted = [each for each in members if each.swap.old_volume and volumes.get(each.claim) == each.swap.old_volume]
-    found.already = [history.giver(each.claim, each.swap.old_volume) or each for each in reverted]
+    reverted = [
+        each for each in members if each.rollback.old_volume and volumes.get(each.pvc) == each.rollback.old_volume
+    ]
+    found.already = [history.restore_that_provided(each.pvc, each.rollback.old_volume) or each for each in reverted]
     _add_restores(found, [_last_to_retain(history, each) for each in members if each not in reverted])
-    if changed := [each.claim for each in found.restores if not _is_in_force(history, each, volumes)]:
+    if changed := [each.pvc for each in found.restores if not _is_in_force(history, each, volumes)]:
         found.notes.append(f"these PVCs were bound to other volumes since restore/{name}: {format_names(changed)}")
     return _require_any(found)
 
 
 def _last_to_retain(history: RestoreHistory, restore: PvcRestore) -> PvcRestore:
     """Return the last restore that retained the same volume. If the PVC had it again, only that one can be undone."""
-    same = (it for it in reversed(history.into(restore.claim)) if it.swap.old_volume == restore.swap.old_volume)
+    same = (it for it in reversed(history.into(restore.pvc)) if it.rollback.old_volume == restore.rollback.old_volume)
     return next(each for each in same if each.is_completed)
 
 
 def _is_in_force(history: RestoreHistory, restore: PvcRestore, volumes: Mapping[str, str]) -> bool:
-    return volumes.get(restore.claim) == history.new_volume(restore)
+    return volumes.get(restore.pvc) == history.new_volume(restore)
 
 
 def _is_net_undo(history: RestoreHistory, restore: PvcRestore) -> bool:
@@ -103,10 +105,10 @@ def _completed_members(rollback: RollbackRestores) -> list[PvcRestore]:
 
 def _add_restores(found: UndoSelection, members: Iterable[PvcRestore]) -> None:
     for each in members:
-        if each.swap.old_volume:
+        if each.rollback.old_volume:
             found.restores.append(each)
         else:
-            found.notes.append(f"{each.claim} is not changed: it had no volume before {each.title}")
+            found.notes.append(f"{each.pvc} is not changed: it had no volume before {each.title}")
 
 
 def _require_any(found: UndoSelection) -> UndoSelection:

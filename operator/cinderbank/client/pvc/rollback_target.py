@@ -176,7 +176,7 @@ def find_or_plan(cluster: Cluster, request: InPlaceRequest, propose: Proposer) -
         return EarlierRollback(RollbackState.COMPLETED, done)
     if begun is None or not begun.is_failing or request.dry_run:
         first_failed_at = state.history.first_failed_at(request_id, datetime.now(UTC))
-        proposal = propose(replace(state, taken=begun.claims if begun else (), first_failed_at=first_failed_at))
+        proposal = propose(replace(state, taken=begun.pvcs if begun else (), first_failed_at=first_failed_at))
         if isinstance(proposal, EarlierRollback):
             return proposal
         if begun is None or request.dry_run or begun.agrees_with(proposal.specs):
@@ -187,7 +187,7 @@ def find_or_plan(cluster: Cluster, request: InPlaceRequest, propose: Proposer) -
 def require_still_free(cluster: Cluster, pvcs: Collection[str], member: Raw) -> None:
     """Raise InvalidSpec if a restore outside the set of `member` has taken one of the PVCs since the plan was made."""
     history = RestoreHistory(cluster.all(VOLUME_RESTORE))
-    history.require_free(pvcs, history.swap_of(member["metadata"]["name"]))
+    history.require_free(pvcs, history.rollback_of(member["metadata"]["name"]))
 
 
 def _read_state(cluster: Cluster) -> NamespaceState:
@@ -309,15 +309,15 @@ def _propose_undo(
         )
     if not found.restores:
         return EarlierRollback(RollbackState.UNDONE, RollbackRestores(found.already))
-    specs = {each.claim: _undo_spec(request, each, state.volumes.get(each.claim, "")) for each in found.restores}
+    specs = {each.pvc: _undo_spec(request, each, state.volumes.get(each.pvc, "")) for each in found.restores}
     require_one_set(specs)
     plans = check_named(backend.check, {pvc: spec for pvc, spec in specs.items() if pvc not in state.taken})
     rows = [
         {
-            "claim": each.claim,
-            "oldVolume": state.volumes.get(each.claim) or "(none)",
-            "newVolume": each.swap.old_volume,
-            "keptAt": each.swap.at,
+            "claim": each.pvc,
+            "oldVolume": state.volumes.get(each.pvc) or "(none)",
+            "newVolume": each.rollback.old_volume,
+            "keptAt": each.rollback.at,
             "undoes": each.title,
         }
         for each in found.restores
@@ -331,7 +331,7 @@ def _propose_undo(
 def _undo_spec(request: UndoRequest, undone: PvcRestore, volume: str) -> Raw:
     credentials = request.credentials or raw_json(undone.view.spec.cloud_credentials_ref)
     spec = {"source": {"undoRef": {"name": undone.name}}, "cloudCredentialsRef": dict(credentials)}
-    return with_replace_mode(with_fields(VOLUME_RESTORE, spec, request.set), undone.claim, volume)
+    return with_replace_mode(with_fields(VOLUME_RESTORE, spec, request.set), undone.pvc, volume)
 
 
 def select_pvcs(cluster: Cluster, arguments: InPlaceRequest, existing: Collection[str]) -> SelectedPvcs:
@@ -342,8 +342,8 @@ def select_pvcs(cluster: Cluster, arguments: InPlaceRequest, existing: Collectio
     return SelectedPvcs(sorted({each.rpartition("/")[2] for each in arguments.pvc}))
 
 
-def require_one_set(claims: Collection[str]) -> None:
-    if len(claims) > MAX_SET_MEMBERS:
+def require_one_set(pvcs: Collection[str]) -> None:
+    if len(pvcs) > MAX_SET_MEMBERS:
         raise InvalidSpec(
-            f"{len(claims)} PVCs are selected, but one rollback replaces at most {MAX_SET_MEMBERS}; select fewer"
+            f"{len(pvcs)} PVCs are selected, but one rollback replaces at most {MAX_SET_MEMBERS}; select fewer"
         )

@@ -72,9 +72,9 @@ def select_all(backend: ClusterBackend, request: AllPvcsRequest, *, may_be_empty
         source.volumes(request.site or min((each.site for each in of_all_sites), default=None))
     _add_listed(selected, backups)
     found = disaster_recovery.find_bank_pvcs(backups, dict(request.map_namespace))
-    selected.in_bank = {namespace: set(pvcs) for namespace, pvcs in found.claims.items()}
+    selected.in_bank = {namespace: set(pvcs) for namespace, pvcs in found.pvcs.items()}
     _report_other_volumes(selected, found)
-    _add_sources(selected, backend, request, found.claims.get(backend.namespace, {}))
+    _add_sources(selected, backend, request, found.pvcs.get(backend.namespace, {}))
     selected.notes += [each.message for each in source.gaps()]
     if request.site:
         forks = divergence_warnings(each for each in of_all_sites if each.at <= (request.as_of or each.at))
@@ -96,7 +96,7 @@ def _belongs_to_site(backup: Backup, site: str | None) -> bool:
 
 def _add_listed(selected: SelectedPvcs, backups: Sequence[Backup]) -> None:
     for each in backups:
-        selected.listed.setdefault(each.last_claim, []).append(each)
+        selected.listed.setdefault(each.last_pvc, []).append(each)
 
 
 def _standby_only_problems(
@@ -104,8 +104,8 @@ def _standby_only_problems(
 ) -> dict[str, ObjectProblem]:
     """Report the PVCs of which a standby has data, and the bank has none."""
     held = map(Backup.of, recovery_points(backend.cluster.api, backend.namespace, backend.bank_name))
-    lost = {each.claim for each in held if each.claim and request.site in (None, each.site)}
-    lost -= {each.last_claim for each in backups}
+    lost = {each.pvc for each in held if each.pvc and request.site in (None, each.site)}
+    lost -= {each.last_pvc for each in backups}
     mapping = dict(request.map_namespace)
     own = sorted(each for each in lost if mapping.get(each[0], each[0]) == backend.namespace)
     if not own:
@@ -120,7 +120,7 @@ def _standby_only_problems(
 
 
 def _report_other_volumes(selected: SelectedPvcs, found: disaster_recovery.BankPvcs) -> None:
-    if names := [f"{each.volume_id} ({each.name})" for each in found.without_claim]:
+    if names := [f"{each.volume_id} ({each.name})" for each in found.without_pvc]:
         selected.notes.append(
             f"these volumes had no PVC, and are not restored; `cinderbank restore ID` restores one: {format_names(names)}"
         )
@@ -166,8 +166,8 @@ def _pvcs_in_other_banks(
         other = backend.for_bank(backend.namespace, name).source
         selected.notes += [each.message for each in other.gaps()]
         backups = [each for each in other.sample() if request.site in (None, each.site)]
-        _add_listed(selected, [each for each in backups if each.last_claim and each.last_claim[1] not in own])
-        pvcs = disaster_recovery.find_bank_pvcs(backups, dict(request.map_namespace)).claims.get(backend.namespace, {})
+        _add_listed(selected, [each for each in backups if each.last_pvc and each.last_pvc[1] not in own])
+        pvcs = disaster_recovery.find_bank_pvcs(backups, dict(request.map_namespace)).pvcs.get(backend.namespace, {})
         ended = disaster_recovery.abandoned_pvcs(backups) if own and copy_to and copy_to.name == name else set()
         expired = [pvc for pvc, old in pvcs.items() if pvc not in own and ended.issuperset((it, pvc) for it in old)]
         if expired:

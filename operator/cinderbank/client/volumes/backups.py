@@ -90,7 +90,7 @@ def list_backups(by_kind: ByKind, now: float) -> tuple[list[BackupRow], dict[Nam
                 "namespace": item.namespace,
                 "name": item.name if key in completed else "",
                 "volume": item.volume_name,
-                "claim": item.claim,
+                "claim": item.pvc,
                 "volumeID": item.volume_id,
                 "backupID": item.backup_id,
                 "bank": item.bank,

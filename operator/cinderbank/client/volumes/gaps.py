@@ -34,14 +34,14 @@ def find_gaps(by_kind: ByKind, summaries: Mapping[Name, VolumeSummary], surround
     with_project = {each.metadata.namespace for each in banks if not each.spec.cluster_bank}
     if unknown := with_project - _surveyed_namespaces(by_kind) - surroundings.projects.keys():
         message = (
-            f"The volumes of the project are unknown in namespace {format_names(sorted(unknown), most=5)}. Only a"
+            f"The volumes of the project are unknown in namespace {format_names(sorted(unknown), maximum=5)}. Only a"
             " working policy finds those that were never backed up."
         )
         gaps.append(Gap("projects", message, namespaces=tuple(sorted(unknown))))
     served = {each.metadata.namespace for each in banks if each.spec.cluster_bank}
     reported = {each.metadata.namespace for each in banks if has_complete_report(each)}
     if unknown := {each for each in served - reported if not surroundings.lists_pvcs_of(each)}:
-        names = format_names(sorted(unknown), most=5)
+        names = format_names(sorted(unknown), maximum=5)
         gaps.append(Gap("claims", f"The operator does not list all PVCs of namespace {names}.", hides_pvcs=True))
     if not banks and not by_kind[VOLUME_BACKUP_POLICY] and surroundings.pvcs is None:
         gaps.append(Gap("volumes", "The volumes are unknown, because there is no bank.", hides_pvcs=True))

@@ -56,7 +56,7 @@ class CachedObject:
     policy: str
     raw: Raw | None
     """The whole object. None for a good backup or RecoveryPoint: there are thousands of these."""
-    claim: str = ""
+    pvc: str = ""
     point: Backup | None = None
     """The backup that it shows."""
     run: str = ""
@@ -120,7 +120,7 @@ def to_cached_object(raw: Raw, previous: CachedObject | None = None) -> CachedOb
         created_at=unix_time(metadata.creation_timestamp),
         **_subject_of(resource)._asdict(),
         raw=None if is_good else raw,
-        claim=source_pvc_of(raw),
+        pvc=source_pvc_of(raw),
         root_disk_of=server_of_root_disk(resource) if isinstance(resource, VolumeBackup | RecoveryPoint) else "",
         point=point and point.trimmed(),
         run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
@@ -196,11 +196,11 @@ def _run_subject(status: RunStatus) -> _Subject:
         ended_at=unix_time(status.completed_at),
         snapshot_at=unix_time(status.snapshot_taken_at),
         volume_id=source.id,
-        volume_name=or_empty(status.claim, PvcStatus).name or source.name,
+        volume_name=or_empty(status.pvc, PvcStatus).name or source.name,
         size_gib=source.size_gib,
         site=status.site or "",
         backup_id=status.backup_id or "",
-        persistent_volume=or_empty(status.claim, PvcStatus).persistent_volume,
+        persistent_volume=or_empty(status.pvc, PvcStatus).persistent_volume,
         no_ceph=status.no_ceph.message if status.no_ceph else "",
     )
 

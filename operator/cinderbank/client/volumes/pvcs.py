@@ -129,8 +129,8 @@ def _recorded_volumes(by_kind: ByKind, summaries: Mapping[Name, VolumeSummary]) 
             yield name, volume_id
     for item in by_kind[VOLUME_RESTORE]:
         status = VolumeRestore(item.raw).status
-        if status.claim and status.created_volume_id:
-            yield status.claim.persistent_volume, status.created_volume_id
+        if status.pvc and status.created_volume_id:
+            yield status.pvc.persistent_volume, status.created_volume_id
     for item in by_kind[VOLUME_BACKUP]:
         if item.persistent_volume and item.volume_id:
             yield item.persistent_volume, item.volume_id

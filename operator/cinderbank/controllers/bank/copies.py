@@ -129,7 +129,7 @@ def _is_encrypted(store: ObjectStore, key: CommitKey, encrypted_ids: set[BackupI
             commit = state.read_commit(store, *key)
         except DataCorrupt:
             return False
-        if commit is None or not commit.seal.encrypted:
+        if commit is None or not commit.commit_record.encrypted:
             return False
         encrypted_ids.add(key.backup_id)
     return True
@@ -148,7 +148,7 @@ def plan_copy(source: StoredBank, target: StoredBank, key: CommitKey, *, allow_p
             and copy_id not in damaged
             and not state.has_tombstone(target.store, key.site, copy_id)
         ):
-            size_bytes = commit.seal.size_bytes
+            size_bytes = commit.commit_record.size_bytes
             return CopyTransfer(*key.session, copy_id, size_bytes, allow_plain)
     raise SourceGone(
         f"the bank at {target.store.where()} has lost {MAX_COPY_IDS} copies of backup {key.backup_id}: find out what"

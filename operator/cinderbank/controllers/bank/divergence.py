@@ -40,7 +40,7 @@ MAX_OLDER_BACKUPS = 10_000
 
 
 @dataclass(slots=True)
-class _Memory:
+class _KnownBackups:
     older: dict[PointKey, Backup | None] = field(default_factory=dict)
     """The backups that were read from the bank; None for an unreadable one."""
     catalog_version: object = None
@@ -51,27 +51,27 @@ class _Memory:
 class DivergenceFinder:
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._memories: dict[Key, _Memory] = {}
+        self._known: dict[Key, _KnownBackups] = {}
 
     def forget(self, key: Key) -> None:
-        self._memories.pop(key, None)
+        self._known.pop(key, None)
 
     def find(self, key: Key, bank: StoredBank, catalog_version: object) -> DivergenceStatus | None:
         """Return the diverged PVCs of the bank's namespace and site. Raises only if the API server fails."""
-        memory = self._memories.setdefault(key, _Memory())
-        if memory.catalog_version == catalog_version:
-            return memory.result
+        known = self._known.setdefault(key, _KnownBackups())
+        if known.catalog_version == catalog_version:
+            return known.result
         by_pvc = group_by_pvc(self._read_catalog(key), key.namespace)
         suspects = {name: own for name, own in sorted(by_pvc.items()) if diverged_sides(own, bank.site)}
         try:
-            is_final = _read_older_backups(bank, suspects, memory.older)
+            is_final = _read_older_backups(bank, suspects, known.older)
         except CinderbankError as error:
             log.warning("not all backups of the diverged PVCs were read: %s", error.message)
             is_final = False
-        points = chain(*suspects.values(), filter(None, memory.older.values()))
-        memory.result = _to_status(group_by_pvc(points, key.namespace), suspects, bank.site)
-        memory.catalog_version = catalog_version if is_final else None
-        return memory.result
+        points = chain(*suspects.values(), filter(None, known.older.values()))
+        known.result = _to_status(group_by_pvc(points, key.namespace), suspects, bank.site)
+        known.catalog_version = catalog_version if is_final else None
+        return known.result
 
     def _read_catalog(self, key: Key) -> list[Backup]:
         listed = self._context.api.list_all(kind_path(RECOVERY_POINT, key.namespace), f"{BANK_LABEL}={key.name}")
@@ -88,7 +88,7 @@ def _read_older_backups(
     sites = {name: list_site(store, name, bank.now()) for name in sorted(site_names)}
     wanted: list[PointKey] = []
     for points in suspects.values():
-        listed = {each.volume: sites[each.key.site].shelf(each.key.volume_id) for each in points}
+        listed = {each.volume: sites[each.key.site].listing_of(each.key.volume_id) for each in points}
         # Once the common backup has expired, a volume can only be compared with its own oldest one.
         oldest = {each.key(0) for each in listed.values() if each.ids}
         wanted += sorted((keys_around_restores(points, listed) | oldest).difference(each.key for each in points))

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.backup.reconcile import readiness_conditions
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.bank import layout
 from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog import listing
@@ -140,11 +140,11 @@ class LossDetector:
         if raw is None or "deletionTimestamp" in raw["metadata"]:
             return
         with suppress(InvalidSpec, SourceGone):  # a status that cannot be read; an object that was just deleted
-            memory = VolumeBackupStatus.remembered(raw.get("status"))
-            assert isinstance(memory, BackupMemory)
-            if memory.loss == loss or memory.outcome is None:
+            state = VolumeBackupStatus.remembered(raw.get("status"))
+            assert isinstance(state, BackupState)
+            if state.loss == loss or state.outcome is None:
                 return
-            readiness = readiness_conditions(ConditionInputs(replace(memory, loss=loss), False, "", ""))
+            readiness = readiness_conditions(ConditionInputs(replace(state, loss=loss), False, "", ""))
             conditions: dict[str, Mapping[str, object]] = {c["type"]: c for c in raw["status"].get("conditions", ())}
             conditions |= {each.type: each.dump() for each in status_conditions(raw, readiness, context.clock.now())}
             status = {name: value for name, value in raw["status"].items() if name != "loss"}

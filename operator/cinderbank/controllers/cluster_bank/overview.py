@@ -136,7 +136,7 @@ def _with_earlier_backups(
     with suppress(CinderbankError):  # the mark is only a hint
         for raw in context.api.list_all(kind_path(RECOVERY_POINT, state.name), f"{BANK_LABEL}={bank}"):
             point = RecoveryPoint(raw)
-            volumes_by_pvc.setdefault(point.status.claim or "", set()).add(VolumeId(point.spec.volume_id))
+            volumes_by_pvc.setdefault(point.status.pvc or "", set()).add(VolumeId(point.spec.volume_id))
     found = dict(verdicts)
     for pvc in new:
         volumes = volumes_by_pvc.get(f"{state.name}/{pvc.name}", set())

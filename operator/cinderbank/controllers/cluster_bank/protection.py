@@ -12,7 +12,7 @@ from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.restorable import RestorablePoint, RestorablePoints
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 PVC_LOST = "PVCLost"
 UNBOUND = "Unbound"
@@ -49,7 +49,7 @@ class ActivePolicy:
     is_default: bool
     is_bank_ready: bool
     selected: Collection[VolumeId]
-    last: Mapping[VolumeId, Child]
+    last: Mapping[VolumeId, PolicyBackup]
 
     def selects(self, pvc: BoundPvc) -> bool:
         # The default policy backs up whatever the others leave, even if its selection is not known yet.
@@ -57,12 +57,12 @@ class ActivePolicy:
 
     def has_failed(self, volume_id: VolumeId) -> bool:
         last = self.last.get(volume_id)
-        return last is not None and last.state in (ChildState.FAILED, ChildState.LOST)
+        return last is not None and last.state in (PolicyBackupState.FAILED, PolicyBackupState.LOST)
 
     @property
     def may_complete_run(self) -> bool:
         """True while some backups of its last run are running, and none has failed."""
-        is_running = any(each.state is ChildState.WORKING for each in self.last.values())
+        is_running = any(each.state is PolicyBackupState.WORKING for each in self.last.values())
         return is_running and not any(self.has_failed(each) for each in self.selected)
 
 
@@ -70,7 +70,7 @@ class ActivePolicy:
 class BankContents:
     """The backups of a namespace in the cluster's bank."""
 
-    newest_good: Mapping[VolumeId, Child]
+    newest_good: Mapping[VolumeId, PolicyBackup]
     """Of whichever policy. A manual backup protects nothing, because none follows it."""
     restorable: RestorablePoints
 
@@ -143,12 +143,12 @@ def summarize_protection(entries: Sequence[PvcEntry]) -> tuple[PvcCounts, list[P
 def _protected_condition(counts: PvcCounts, worst_first: Sequence[PvcEntry]) -> Condition:
     if counts.unprotected or counts.lost:
         failing = worst_first[: counts.lost + counts.unprotected]
-        names = format_names([f"{it.namespace}/{it.name} ({it.reason})" for it in failing], most=MAX_NAMES_SHOWN)
+        names = format_names([f"{it.namespace}/{it.name} ({it.reason})" for it in failing], maximum=MAX_NAMES_SHOWN)
         return Condition("Protected", "False", "PVCsUnprotected", f"{len(failing)} PVCs are unprotected: {names}")
     if counts.pending:
         message = f"{counts.pending} PVCs wait for their first backup"
         if recreated := [f"{it.namespace}/{it.name}" for it in worst_first if it.has_earlier_backups]:
-            names = format_names(recreated, most=MAX_NAMES_SHOWN)
+            names = format_names(recreated, maximum=MAX_NAMES_SHOWN)
             message += f". These may have been recreated empty, because their names have earlier backups: {names}"
         return Condition("Protected", "Unknown", "NoBackupYet", message)
     if counts.suspended and not counts.protected:

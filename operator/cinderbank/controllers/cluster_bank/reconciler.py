@@ -285,7 +285,9 @@ class ClusterBankReconciler:
                 problems.append(_problem(namespace, error.reason, error.message))
         for bank in banks:
             if divergence := BackupBank(bank.raw).status.divergence:
-                problems.append(_problem(bank.metadata.namespace, DIVERGED, summarize_divergence(divergence, most=1)))
+                problems.append(
+                    _problem(bank.metadata.namespace, DIVERGED, summarize_divergence(divergence, maximum=1))
+                )
         # These come last, because the default policy makes up for them, and the list may be cut.
         for namespace, state in sorted(namespaces.items()):
             on_time = AnyKind(state.policies.get(name)).condition(TEAM_POLICIES_ON_TIME)
@@ -369,7 +371,7 @@ class ClusterBankReconciler:
             except CinderbankError as error:
                 waits.append(error.message)
         if waits:
-            raise Unavailable(format_names(waits, ". ", most=3), reason="CleaningUp")
+            raise Unavailable(format_names(waits, ". ", maximum=3), reason="CleaningUp")
         remove_finalizer(self._context.api, raw)
 
     def _check_cloud(self, spec: ClusterBackupBankSpec) -> CinderbankError | None:
@@ -445,4 +447,4 @@ def _headline(status: ClusterBackupBankStatus, problems: Sequence[NamespaceProbl
     headline = f"the object store and the cloud work; namespaces with a bank: {status.namespaces}"
     if not problems:
         return headline
-    return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), most=5)}"
+    return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), maximum=5)}"

@@ -84,14 +84,14 @@ class Context:
     retry_seconds: float
     """The longest retry delay of an object that waits for something that is not watched."""
     left: OrphanCleaner
-    turns: RunQueue
+    run_queue: RunQueue
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
     cloud_requests_per_second: float = DEFAULT_CLOUD_REQUESTS_PER_SECOND
     devices: DeviceSettings = field(default_factory=DeviceSettings)
     ceph_clusters: tuple[CephCluster, ...] = ()
-    claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
-    surveys: OwnerCache = field(default_factory=OwnerCache)
+    pvc_restores: RestoreIndex = field(default_factory=RestoreIndex)
+    owner_cache: OwnerCache = field(default_factory=OwnerCache)
     origins: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MAX_CACHED_ORIGINS))
     """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None

@@ -40,7 +40,7 @@ class CloudClients:
     origin: str
     """A cache key of all settings that select the cloud and the project, and how the certificate is checked. Only
     Secrets that agree in all of them share listings, so that none can read or forge those of another project."""
-    whereabouts: str = ""
+    location: str = ""
     """Cloud, project and region, formatted for messages."""
 
     @property
@@ -111,7 +111,7 @@ class CloudCache:
             connection, cinder, glance, OpenStackKeyManager(connection),
             cloud_name, secret, entry.auth_url,
             f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
-            has_endpoint_overrides=entry.overrides_trusted_service, origin=origin, whereabouts=describe_connection(connection),
+            has_endpoint_overrides=entry.overrides_trusted_service, origin=origin, location=describe_connection(connection),
         )  # fmt: skip
 
 

@@ -213,7 +213,7 @@ class NamespaceVolumes:
 
     def require_bound(self, volume_id: VolumeId) -> None:
         """Raise SourceGone unless a PVC of this namespace has the volume. No other volume is backed up."""
-        if self.pvcs.find_claim_of(volume_id) is None:
+        if self.pvcs.find_pvc_of(volume_id) is None:
             raise self._not_found_error(volume_id)
 
     def require_quota(self, gib: int, volume_type: str, instead_of: str = "") -> None:

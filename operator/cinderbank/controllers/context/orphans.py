@@ -192,11 +192,11 @@ class OrphanCleaner:
             volume = pvcs.find_persistent_volume(name)
             if volume is None:
                 return False
-            if volume.restore_uid != metadata.uid or not volume.names_claim(metadata.namespace, target.name):
+            if volume.restore_uid != metadata.uid or not volume.names_pvc(metadata.namespace, target.name):
                 return True  # an administrator has taken it, and any PVC may have written to it
             if target.mode in (None, PvcMode.CREATE):
                 return False  # the PVC is the restore's own, and goes with the namespace
-            if volume.claim_uid or is_needed:
+            if volume.pvc_uid or is_needed:
                 return True
             pvcs.delete_persistent_volume(volume.name, volume.uid)
         except Permanent as error:  # this must not block the deletion of the namespace
@@ -225,25 +225,25 @@ class OrphanCleaner:
     def _read_binding(self, name: str) -> str:
         """Return a text that changes when this PersistentVolume is replaced or gets another PVC; empty if it is gone."""
         pv = KubePvcs(self._api, self._namespace, None).find_persistent_volume(name)
-        return "" if pv is None else f"{pv.uid} {pv.claim_namespace}/{pv.claim_name} {pv.claim_uid}"
+        return "" if pv is None else f"{pv.uid} {pv.pvc_namespace}/{pv.pvc_name} {pv.pvc_uid}"
 
     def _release_pvc(self, restore: VolumeRestore, pvc_name: str, pvcs: KubePvcs) -> bool:
         """Let go of the PVC that a rollback holds. Return True if a PVC of this name may still need the new volume."""
-        rollback = restore.status.swap
+        rollback = restore.status.rollback
         if rollback is None:
             return False
         metadata = restore.metadata
-        pvc = pvcs.find_claim(pvc_name)
-        if pvc and pvc.is_held and pvc.uid == rollback.claim_uid:
-            pvcs.hold_claim(pvc, is_held=False)
+        pvc = pvcs.find_pvc(pvc_name)
+        if pvc and pvc.is_held and pvc.uid == rollback.pvc_uid:
+            pvcs.hold_pvc(pvc, is_held=False)
         if rollback.stage == RollbackStage.RESERVED:
             return False
         if not is_deleting_or_gone(self._api.get(namespace_path(metadata.namespace))):
             return True
-        if restore.status.claim:
-            names = filter(None, (restore.status.claim.persistent_volume, rollback.old_volume))
+        if restore.status.pvc:
+            names = filter(None, (restore.status.pvc.persistent_volume, rollback.old_volume))
             for pv in map(pvcs.find_persistent_volume, names):
-                if pv and pv.is_reopened and pv.names_claim(metadata.namespace, pvc_name):
+                if pv and pv.is_reopened and pv.names_pvc(metadata.namespace, pvc_name):
                     pvcs.close_volume(pv, metadata.uid)
         return False
 

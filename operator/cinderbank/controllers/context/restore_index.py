@@ -12,7 +12,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
 from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, RollbackStage
 
 _GroupKey = tuple[str, str, str]
-"""The namespace, the literal `claim` or `set`, and the name of the PVC or set."""
+"""The namespace, the literal `pvc` or `set`, and the name of the PVC or set."""
 
 
 @dataclass(eq=False, repr=False)
@@ -51,20 +51,18 @@ class RestoreIndex:
                 if not self._groups[group]:
                     del self._groups[group]
 
-    def of_claim(self, namespace: str, claim: str) -> dict[Key, PeerRestore]:
+    def of_pvc(self, namespace: str, pvc: str) -> dict[Key, PeerRestore]:
         """Return the restores into the PVC of this name, including finished ones."""
         with self._lock:
-            return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
+            return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", pvc), ())}
 
-    def peers(self, namespace: str, claim: str, set_name: str) -> list[PeerRestore]:
+    def peers(self, namespace: str, pvc: str, set_name: str) -> list[PeerRestore]:
         """Return the restores into this PVC, and also those of this set."""
         with self._lock:
-            groups = (
-                self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))
-            )
+            groups = (self._groups.get(each, ()) for each in ((namespace, "claim", pvc), (namespace, "set", set_name)))
             return sorted((self._peers[each][0] for each in set().union(*groups)), key=lambda each: each.name)
 
-    def count_swapping(self) -> int:
+    def count_rolling_back(self) -> int:
         """Return the number of unfinished rollbacks that may have deleted their PVC."""
         with self._lock:
             stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
@@ -77,7 +75,7 @@ class RestoreIndex:
 
 
 def _groups_of(key: Key, peer: PeerRestore) -> list[_GroupKey]:
-    return [(key.namespace, "claim", peer.claim), *([(key.namespace, "set", peer.set.name)] if peer.set else ())]
+    return [(key.namespace, "claim", peer.pvc), *([(key.namespace, "set", peer.set.name)] if peer.set else ())]
 
 
 def _parse_peer(key: Key, raw: Raw) -> PeerRestore | None:
@@ -89,12 +87,12 @@ def _parse_peer(key: Key, raw: Raw) -> PeerRestore | None:
         name=key.name,
         uid=key.uid,
         created=raw["metadata"].get("creationTimestamp", ""),
-        claim=pvc.name,
+        pvc=pvc.name,
         mode=pvc.mode or PvcMode.CREATE,
         set=RollbackSet(pvc.set.name, pvc.set.size) if pvc.set else None,
-        stage=status.swap.stage if status.swap else None,
+        stage=status.rollback.stage if status.rollback else None,
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),
-        decision=status.swap.decision if status.swap else None,
+        decision=status.rollback.decision if status.rollback else None,
         is_deleting=restore.is_deleting,
     )

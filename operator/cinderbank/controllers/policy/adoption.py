@@ -49,7 +49,7 @@ ADOPTION_BATCH_SIZE = 20
 def find_and_adopt_orphans(
     context: Context,
     objects: PolicyObjects,
-    tick: ValidPolicy,
+    state: ValidPolicy,
     rules: RunRules,
     retention: RetentionRules,
     volumes: Sequence[VolumeFacts],
@@ -57,28 +57,28 @@ def find_and_adopt_orphans(
     clusters: Sequence[ClusterRules] = (),
 ) -> OrphanSearch:
     """Find the policy's backups that have no VolumeBackup; adopt a batch if the spec says so. Errors are returned."""
-    result, spec = OrphanSearch(), tick.spec.retention
+    result, spec = OrphanSearch(), state.spec.retention
     try:
-        bank = require_live(context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank)
-        quiet_at = previous_owner_deadline(rules, tick.children) if spec.adopt == "Prune" else None
-        since = max(tick.since, quiet_at) if quiet_at is not None and quiet_at <= tick.now else tick.since
-        cached = context.surveys.of(bank, context.inventory, tick.now, since)
+        bank = require_live(context.open_bank(state.key.namespace, state.spec.template.spec.bank_ref.name).bank)
+        quiet_at = previous_owner_deadline(rules, state.children) if spec.adopt == "Prune" else None
+        since = max(state.since, quiet_at) if quiet_at is not None and quiet_at <= state.now else state.since
+        cached = context.owner_cache.of(bank, context.inventory, state.now, since)
         scan, as_of = cached.survey, cached.survey.as_of
-        if as_of is None or as_of < min(tick.since, tick.now):
+        if as_of is None or as_of < min(state.since, state.now):
             return OrphanSearch(is_reading=cached.has_read)
-        scan.forget(each.stored[1] for each in tick.children if each.stored)
-        owner = _policy_owner(context, tick, volumes, selected)
+        scan.forget(each.stored[1] for each in state.children if each.stored)
+        owner = _policy_owner(context, state, volumes, selected)
         groups = {"", name_prefix_of_policy(owner.name), name_prefix_of(owner.backup_name or "")}
         orphans = find_orphaned_backups(owner, bank.site, (each for group in groups for each in scan.group(group)))
         result = OrphanSearch(orphans, is_reading=cached.has_read)
-        quiet_at = previous_owner_deadline(rules, (*tick.children, *orphans.ours))
+        quiet_at = previous_owner_deadline(rules, (*state.children, *orphans.ours))
         if spec.adopt is None or quiet_at is None:
             return result
-        _require_sole_writer(context, tick)
+        _require_sole_writer(context, state)
         result = replace(result, is_alone=as_of >= quiet_at)
-        left = [replace(each, bank=tick.spec.template.spec.bank_ref.name) for each in orphans.ours]
-        held = find_probably_held(retention, left, tick.children, rules.timetable.zone, clusters)
-        return replace(result, adopted=_adopt_orphans(context, objects, tick, bank, scan, orphans, held))
+        left = [replace(each, bank=state.spec.template.spec.bank_ref.name) for each in orphans.ours]
+        held = find_probably_held(retention, left, state.children, rules.timetable.zone, clusters)
+        return replace(result, adopted=_adopt_orphans(context, objects, state, bank, scan, orphans, held))
     except CinderbankError as error:
         return replace(result, error=error)
 
@@ -173,21 +173,21 @@ def _adoption_spec(state: ValidPolicy, backup: BackupDescription, run_size: int)
 
 
 def find_gone_volumes(
-    context: Context, tick: ValidPolicy, volumes: Sequence[VolumeFacts], coverage: Coverage
+    context: Context, state: ValidPolicy, volumes: Sequence[VolumeFacts], coverage: Coverage
 ) -> dict[VolumeId, datetime]:
     """Return the volumes whose backups will expire, and when Cinder first reported each as gone."""
-    cloud = open_cloud(context, tick.project)
-    missing = expiry_candidates(volumes, tick.children, coverage, cloud.project)
-    known = {each.volume_id: min(each.since_time, tick.now) for each in tick.before.gone_volumes or ()}
+    cloud = open_cloud(context, state.project)
+    missing = expiry_candidates(volumes, state.children, coverage, cloud.project)
+    known = {each.volume_id: min(each.since_time, state.now) for each in state.before.gone_volumes or ()}
     found = {each: known[each] for each in missing if each in known}
     new = [each for each in missing if each not in known][: min(ADOPTION_BATCH_SIZE, MAX_GONE_VOLUMES - len(found))]
-    return found | {each: tick.now.replace(microsecond=0) for each in new if _is_gone(context, tick, each)}
+    return found | {each: state.now.replace(microsecond=0) for each in new if _is_gone(context, state, each)}
 
 
-def confirm_gone(context: Context, tick: ValidPolicy, volumes: Collection[VolumeId]) -> None:
+def confirm_gone(context: Context, state: ValidPolicy, volumes: Collection[VolumeId]) -> None:
     """Raise Unavailable if the cloud has one of the volumes. Call this just before their backups are deleted."""
     for each in volumes:
-        if not _is_gone(context, tick, each):
+        if not _is_gone(context, state, each):
             message = f"the cloud does not list volume {each}, but the volume exists; its backups do not expire"
             raise Unavailable(message, reason="NotConfirmed")
 

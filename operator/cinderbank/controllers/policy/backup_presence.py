@@ -12,7 +12,7 @@ from cinderbank.bank.store.interface import DataWithheld
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, Unsupported
 from cinderbank.facts import NOT_ENCRYPTED, BackupId
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 MIN_TTL_SECONDS = 300.0
 TTL_SECONDS_PER_ENTRY = 2.0
@@ -25,16 +25,16 @@ _KEY_REASONS = ("BankKey", "BankPlainBackup")
 class Presence:
     """What a bank has shown of a Completed backup."""
 
-    state: ChildState
+    state: PolicyBackupState
     reason: str = ""
     """For the state UNREADABLE, the reason of the error."""
 
-    def applied_to(self, child: Child) -> Child:
+    def applied_to(self, child: PolicyBackup) -> PolicyBackup:
         return replace(child, state=self.state, reason=self.reason)
 
 
-PRESENT = Presence(ChildState.GOOD)
-LOST = Presence(ChildState.LOST)
+PRESENT = Presence(PolicyBackupState.GOOD)
+LOST = Presence(PolicyBackupState.LOST)
 
 
 @dataclass(slots=True)
@@ -53,7 +53,7 @@ class BackupPresence:
         self._entries: TTLCache[tuple[object, ...], _PresenceEntry] = TTLCache(math.inf, EVICT_AFTER_SECONDS, clock)
         self._lock = threading.Lock()
 
-    def last(self, namespace: str, child: Child) -> tuple[Presence | None, bool]:
+    def last(self, namespace: str, child: PolicyBackup) -> tuple[Presence | None, bool]:
         """Return the result of the last lookup (None without one), and whether that is recent."""
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         with self._lock:
@@ -66,7 +66,7 @@ class BackupPresence:
             ttl_seconds = max(MIN_TTL_SECONDS, TTL_SECONDS_PER_ENTRY * len(self._entries))
             return entry.presence, self._clock() - entry.read_at <= ttl_seconds
 
-    def ask(self, namespace: str, child: Child, bank: StoredBank) -> Presence:
+    def ask(self, namespace: str, child: PolicyBackup, bank: StoredBank) -> Presence:
         """Look the backup up, and cache the result. Raises CinderbankError if the whole bank cannot be read."""
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         presence = LOST if child.stored is None else _look_up(bank, *child.stored)
@@ -74,7 +74,7 @@ class BackupPresence:
             self._entries[key] = _PresenceEntry(presence, version, self._clock())
         return presence
 
-    def _bank_version(self, namespace: str, child: Child) -> str:
+    def _bank_version(self, namespace: str, child: PolicyBackup) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)
 
 
@@ -83,13 +83,13 @@ def _look_up(bank: StoredBank, site: str, backup_id: BackupId) -> Presence:
         # `holds_backup` also denies a backup that is archived or under another key. `find` raises why.
         return PRESENT if holds_backup(bank, site, backup_id) or bank.find(backup_id, site) else LOST
     except (DataWithheld, Unsupported) as error:
-        return Presence(ChildState.UNREADABLE, error.reason)
+        return Presence(PolicyBackupState.UNREADABLE, error.reason)
     except DataCorrupt:
         return LOST
     except InvalidSpec as error:
         if not error.reason.startswith(_KEY_REASONS):
             raise  # such as refused credentials, which say nothing about this backup
-        return Presence(ChildState.UNREADABLE, error.reason)
+        return Presence(PolicyBackupState.UNREADABLE, error.reason)
 
 
 def require_live(bank: StoredBank) -> StoredBank:
@@ -113,4 +113,4 @@ def holds_backup(bank: StoredBank, site: str, backup_id: BackupId) -> bool:
     # If the bank accepts plain backups, those from before it got its key count as well.
     predates_key = bank.accepts_plain and facts.not_ours_reason == NOT_ENCRYPTED
     is_ours = not facts.not_ours or predates_key
-    return facts.sealed and facts.manifest and not facts.has_tombstone and is_ours
+    return facts.committed and facts.manifest and not facts.has_tombstone and is_ours

@@ -21,7 +21,7 @@ def check_coverage(
     """Return the policy's coverage, and announce the volumes that an edit has just released."""
     before = state.before
     pvcs = PvcVolumes()
-    if state.spec.volumes.persistent_volume_claims or any(c.identity and c.identity.claim for c in state.children):
+    if state.spec.volumes.persistent_volume_claims or any(c.identity and c.identity.pvc for c in state.children):
         with suppress(Forbidden):  # an installation without permission to read PVCs
             pvcs = objects.claimed(state.key.namespace, {})
     listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}

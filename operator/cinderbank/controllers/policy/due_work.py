@@ -13,8 +13,8 @@ from cinderbank.policy.growth import with_run_after_growth
 from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.retry import attempts_due_in, pending_retries, with_due_retry
 from cinderbank.policy.rollbacks import Rollbacks, with_run_after_rollback
-from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, decide_run
-from cinderbank.policy.volume_selection import Child, RetryAttempt, Selection, limit_volumes
+from cinderbank.policy.schedule import Run, RunDecision, RunRules, ScheduleState, decide_run
+from cinderbank.policy.volume_selection import PolicyBackup, RetryAttempt, Selection, limit_volumes
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +36,12 @@ def decide_due_work(
     children = state.children
     covered = limit_volumes(selection.volumes, state.spec.max_volumes, {each.volume_id for each in children})
     can_run = bool(selection.volumes) and state.bank_refusal is None
-    decision = decide_run(rules, state.before.to(RunMemory), children, state.since, state.now, selected=can_run)
+    decision = decide_run(rules, state.before.to(ScheduleState), children, state.since, state.now, selected=can_run)
     if has_nothing_remaining(state.spec, selection):  # a run without work is not missed
-        memory = replace(decision.memory, missed=state.before.missed, last_missed_at=state.before.last_missed_at)
-        decision = replace(decision, memory=memory, missed=0)
+        schedule_state = replace(
+            decision.schedule_state, missed=state.before.missed, last_missed_at=state.before.last_missed_at
+        )
+        decision = replace(decision, schedule_state=schedule_state, missed=0)
     decision, catch_up_at = with_due_catch_up(
         decision, selection.floor, covered if can_run else (), children, state.since, state.now
     )
@@ -50,18 +52,18 @@ def decide_due_work(
         volumes = (each for each in selection.volumes if each.id in covered_ids)
         decision = with_run_after_growth(decision, volumes, children, state.now)
     repeat_limit = (state.spec.repeat or PolicyRepeat()).limit
-    earlier = _backups_of_earlier_runs(state, decision.memory.run)
+    earlier = _backups_of_earlier_runs(state, decision.schedule_state.run)
     units = group_dependent_volumes(
         covered, selection.servers, has_hooks=state.spec.is_one_unit, pod_groups=last_pod_groups(earlier)
     )
     repeats = pending_retries(repeat_limit, repeat_delay, with_floor_groups(units, selection.floor), earlier)
     decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, state.now)
-    run = decision.memory.run
+    run = decision.schedule_state.run
     backups = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(covered)
     return DueWork(decision, backups, frozenset(covered), repeat_at, catch_up_at, after_rollback_at)
 
 
-def _backups_of_earlier_runs(state: ValidPolicy, current: Run | None) -> list[Child]:
+def _backups_of_earlier_runs(state: ValidPolicy, current: Run | None) -> list[PolicyBackup]:
     """Leave out the backups of the current run, so that an interrupted repeat finds the same volumes again."""
     current_at = current.at if current else None
     return [each for each in state.children if each.run_at <= state.now and each.run_at != current_at]

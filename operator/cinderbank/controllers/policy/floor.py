@@ -11,7 +11,7 @@ from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor
 from cinderbank.policy.objective import is_in_cluster_bank
 from cinderbank.policy.pod_groups import last_pod_groups
-from cinderbank.policy.volume_selection import Child, Floor, Selection
+from cinderbank.policy.volume_selection import Floor, PolicyBackup, Selection
 
 
 def read_floor(
@@ -25,7 +25,7 @@ def read_floor(
     namespace = default.key.namespace
     bank = default.key.name
 
-    def counts(backup: Child) -> bool:
+    def counts(backup: PolicyBackup) -> bool:
         return is_in_cluster_bank(backup, bank) and inventory.accepts_backups(namespace, bank)
 
     policies = []

@@ -41,8 +41,8 @@ from cinderbank.policy.volume_selection import (
     SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
-    Child,
-    ChildState,
+    PolicyBackup,
+    PolicyBackupState,
     PvcVolumes,
     RetryAttempt,
     child_labels,
@@ -113,8 +113,8 @@ class _BankState:
 class VerifiedBackups:
     """The backups of a policy, as far as their banks confirm them."""
 
-    children: Sequence[Child]
-    points: Mapping[VolumeId, Child]
+    children: Sequence[PolicyBackup]
+    points: Mapping[VolumeId, PolicyBackup]
     """The newest recovery point of each volume, as `recovery_points` returns it."""
     is_proven: bool = False
     """True if the banks have confirmed all of `points`."""
@@ -226,7 +226,7 @@ class PolicyObjects:
                 elif (found := self._find_bound_pv(namespace, pvc)) is not None:
                     if found.driver != CSI_DRIVER:
                         volume_ids[version] = None
-                    elif found.claim_uid == pvc["metadata"]["uid"] and found.volume_handle:
+                    elif found.pvc_uid == pvc["metadata"]["uid"] and found.volume_handle:
                         volume_ids[version] = VolumeId(found.volume_handle)
                 if (volume_id := volume_ids.get(version)) is not None:
                     names[volume_id] = f"{namespace}/{pvc['metadata']['name']}"
@@ -242,22 +242,24 @@ class PolicyObjects:
             return None
         return KubePvcs(self._api, namespace, None).find_persistent_volume(name)
 
-    def children(self, key: Key) -> tuple[Child, ...]:
+    def children(self, key: Key) -> tuple[PolicyBackup, ...]:
         """Return the policy's backups from the inventory. Those in a bank's cached damage list have the state LOST."""
         damaged_in = cache(lambda bank: self._bank_state(key.namespace, bank).damaged)
         recorded = self._context.inventory.children(key.namespace, key.name)
         return tuple(
-            replace(child, state=ChildState.LOST)
-            if child.state is ChildState.GOOD and child.stored in damaged_in(child.bank)
+            replace(child, state=PolicyBackupState.LOST)
+            if child.state is PolicyBackupState.GOOD and child.stored in damaged_in(child.bank)
             else child
             for child in with_plausible_times(recorded, self._context.clock.now())
             if self._counts_for(key, child)
         )
 
-    def with_current_states(self, key: Key, children: Sequence[Child], volumes: Sequence[VolumeId]) -> list[Child]:
+    def with_current_states(
+        self, key: Key, children: Sequence[PolicyBackup], volumes: Sequence[VolumeId]
+    ) -> list[PolicyBackup]:
         """Return `children`, with the running backups of `volumes` as the API server has them now, if it still does."""
         wanted = set(volumes)
-        running = [each for each in children if each.state is ChildState.WORKING and each.volume_id in wanted]
+        running = [each for each in children if each.state is PolicyBackupState.WORKING and each.volume_id in wanted]
         by_name = {each.name: each for each in children}
         for each in running:
             del by_name[each.name]
@@ -272,7 +274,7 @@ class PolicyObjects:
                     by_name[child.name] = child
         return list(by_name.values())
 
-    def _counts_for(self, key: Key, child: Child) -> bool:
+    def _counts_for(self, key: Key, child: PolicyBackup) -> bool:
         """Return True if a backup with the policy's name and labels counts for its runs, its RPO and its retention."""
         if self._context.inventory.is_default_policy(key):
             # A team's own cloud can have any data under the volume's ID, and its own bank can pretend to hold it.
@@ -299,18 +301,18 @@ class PolicyObjects:
     def _bank_opener(self, namespace: str) -> Callable[[str], StoredBank]:
         return cache(lambda name: require_live(self._context.open_bank(namespace, name).bank))
 
-    def standing(self, key: Key, children: Sequence[Child], lines: Lineages) -> VerifiedBackups:
+    def verified_backups(self, key: Key, children: Sequence[PolicyBackup], lineages: Lineages) -> VerifiedBackups:
         """Look up the newest backups of the volumes in their banks. Mark one that is LOST or UNREADABLE, and look up
-        the one before it. In an outage the cached results apply. `lines` are the lineages."""
+        the one before it. In an outage the cached results apply. `lineages` are the lineages."""
         by_name, bank_of = {each.name: each for each in children}, self._bank_opener(key.namespace)
         presence: dict[str, Presence | None] = {}
         errors: dict[str, CinderbankError] = {}
         lookups_left = MAX_BANK_LOOKUPS
         while True:
-            points = recovery_points(by_name.values(), lines)
+            points = recovery_points(by_name.values(), lineages)
             counted = {each.name: each for each in (*points.values(), *newest_good_backups(by_name.values()).values())}
-            new = [c for c in counted.values() if c.name not in presence and lines.get(c.volume_id) == c.volume_id]
-            unusable: dict[str, Child] = {}
+            new = [c for c in counted.values() if c.name not in presence and lineages.get(c.volume_id) == c.volume_id]
+            unusable: dict[str, PolicyBackup] = {}
             for child in new:
                 found, is_recent = self._presence.last(key.namespace, child)
                 if (failure := self._bank_state(key.namespace, child.bank).error) is not None:
@@ -323,7 +325,7 @@ class PolicyObjects:
                         errors[child.bank] = error
                 if isinstance(refusal := errors.get(child.bank), InvalidSpec):
                     # Unlike an outage, this lasts until somebody acts. It says nothing about the backup itself.
-                    found = Presence(ChildState.UNREADABLE, refusal.reason)
+                    found = Presence(PolicyBackupState.UNREADABLE, refusal.reason)
                 presence[child.name] = found
                 if found is not None and found != PRESENT:
                     unusable[child.name] = found.applied_to(child)
@@ -332,7 +334,11 @@ class PolicyObjects:
             by_name |= unusable
         if not errors:
             # So the ClusterBackupBank stops counting them too. It knows by itself of a bank that cannot be read.
-            bad = (each for each in by_name.values() if each.state in (ChildState.LOST, ChildState.UNREADABLE))
+            bad = (
+                each
+                for each in by_name.values()
+                if each.state in (PolicyBackupState.LOST, PolicyBackupState.UNREADABLE)
+            )
             self._context.inventory.set_unusable(key, {each.stored for each in bad if each.stored})
         is_proven = None not in presence.values()
         return VerifiedBackups(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
@@ -342,9 +348,9 @@ class PolicyObjects:
         key: Key,
         volumes: frozenset[VolumeId],
         min_good: int,
-        others: Sequence[Child] = (),
-        lines: Lineages | None = None,
-    ) -> tuple[Child, ...]:
+        others: Sequence[PolicyBackup] = (),
+        lineages: Lineages | None = None,
+    ) -> tuple[PolicyBackup, ...]:
         """Return the backups of `volumes` as the API server has them now, and those of other volumes among `others`.
 
         Checks in the bank that the newest `min_good` good backups of each volume exist, and all members of its newest
@@ -366,11 +372,11 @@ class PolicyObjects:
         bank_of = self._bank_opener(key.namespace)
         damaged_in = cache(lambda name: bank_of(name).damaged_backups())
 
-        def by_reports(child: Child) -> Presence:
+        def by_reports(child: PolicyBackup) -> Presence:
             return LOST if child.stored is None or child.stored in damaged_in(child.bank) else PRESENT
 
         @cache
-        def by_lookup(child: Child) -> Presence:
+        def by_lookup(child: PolicyBackup) -> Presence:
             if by_reports(child) == LOST:
                 return LOST
             # Each batch of a large run relies on the whole run: for other volumes a recent result is enough.
@@ -380,7 +386,7 @@ class PolicyObjects:
 
         # Retention counts the scheduled backups among themselves, so the newest of them must exist too.
         verified_runs: dict[tuple[VolumeId, bool], set[datetime]] = defaultdict(set)
-        good = (child for child in listed if child.state is ChildState.GOOD)
+        good = (child for child in listed if child.state is PolicyBackupState.GOOD)
         for child in sorted(good, key=lambda child: (child.point_at, child.name), reverse=True):
             runs = verified_runs[child.volume_id, child.is_unscheduled]
             presence = by_lookup(child) if len(runs) < min_good else by_reports(child)
@@ -389,7 +395,7 @@ class PolicyObjects:
             else:
                 found[child.name] = presence.applied_to(child)
         while True:
-            relied_on = newest_in_groups(found.values(), lines or {}, volumes)
+            relied_on = newest_in_groups(found.values(), lineages or {}, volumes)
             unusable = {it.name: by_lookup(it).applied_to(it) for it in relied_on if by_lookup(it) != PRESENT}
             if not unusable:
                 return tuple(found.values())
@@ -441,7 +447,7 @@ class PolicyObjects:
             generated[VOLUME_NAME_ANNOTATION] = volume_name
         self.create(VOLUME_BACKUP, key, name, extra_labels, labels, body, {**generated, **(annotations or {})})
 
-    def cancel_child(self, key: Key, child: Child) -> None:
+    def cancel_child(self, key: Key, child: PolicyBackup) -> None:
         patch = {"metadata": {"uid": child.uid}, "spec": {"cancel": True}}
         with suppress(Conflict, SourceGone):
             self._api.merge_patch(object_path(VOLUME_BACKUP, key.namespace, child.name), patch)
@@ -484,7 +490,7 @@ class PolicyObjects:
         child = child_of(backup)
         return child is None or not self._counts_for(key, child)
 
-    def delete_child(self, key: Key, child: Child) -> bool:
+    def delete_child(self, key: Key, child: PolicyBackup) -> bool:
         """Delete a VolumeBackup and its data in the bank, even if an earlier owner created the backup. Return False,
         and delete nothing, if the object has changed since retention selected it."""
         path = object_path(VOLUME_BACKUP, key.namespace, child.name)
@@ -494,7 +500,7 @@ class PolicyObjects:
         if raw["metadata"]["labels"][POLICY_LABEL] != key.name:
             return False  # by its labels it now belongs to another policy
         try:
-            if child.state is ChildState.GOOD:
+            if child.state is PolicyBackupState.GOOD:
                 raw = self._api.merge_patch(path, spec_patch(raw, deletionPolicy="Delete"))
             metadata = raw["metadata"]
             self._api.delete(path, metadata["uid"], metadata["resourceVersion"])
@@ -502,7 +508,7 @@ class PolicyObjects:
             return False  # it was changed in the meantime: retention decides again
         return True
 
-    def create_drill(self, key: Key, spec: VolumeBackupPolicySpec, child: Child) -> None:
+    def create_drill(self, key: Key, spec: VolumeBackupPolicySpec, child: PolicyBackup) -> None:
         """Create the drill of a backup, without an owner reference. Idempotent. Raises InvalidSpec if another object
         has its name (ChildNameTaken), or if the CRD lacks spec.drill (CRDOutdated; the new object is deleted)."""
         assert spec.drill is not None
@@ -516,7 +522,7 @@ class PolicyObjects:
             "drill": True,
             **({"target": target} if target else {}),
         }
-        _, _, pvc = (child.identity.claim if child.identity else "").partition("/")
+        _, _, pvc = (child.identity.pvc if child.identity else "").partition("/")
         annotations = {PVC_ANNOTATION: pvc} if pvc else {}
         existing = self.create(VOLUME_RESTORE, key, name, spec.template.to_labels(), labels, body, annotations)
         if existing is None or (existing.get("spec") or {}).get("drill") is True:

@@ -7,7 +7,7 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.errors import CinderbankError
 from cinderbank.policy.retention import RetentionVerdict
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 MAX_PREFETCHED_MANIFESTS = 200
 """The limit for one reconciliation."""
@@ -25,9 +25,9 @@ class DeletionGuard:
         """Why each backup must not be deleted, by the name of its VolumeBackup."""
         self.errors: dict[str, CinderbankError] = {}
 
-    def allows(self, child: Child) -> bool:
+    def allows(self, child: PolicyBackup) -> bool:
         """Return True if the backup may be deleted; False in doubt. A failed backup has no data to protect."""
-        if child.state is not ChildState.GOOD or child.stored is None:
+        if child.state is not PolicyBackupState.GOOD or child.stored is None:
             return True
         if child.name in self.errors or len(self.errors) >= MAX_MANIFEST_ERRORS:
             return False

@@ -15,7 +15,7 @@ from cinderbank.lineage import source_pvc
 from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.pod_groups import PodGroups, decide_pod_groups, last_pod_groups
 from cinderbank.policy.schedule import Run
-from cinderbank.policy.volume_selection import Child, Selection
+from cinderbank.policy.volume_selection import PolicyBackup, Selection
 from cinderbank.runs.pvc.interface import is_object_name
 
 PODS_NOT_LISTED = "PodsNotListed"
@@ -41,7 +41,11 @@ class PodGroupReader:
         return self._runs.get(key, lambda _: self._read(state, selection, candidates, earlier))
 
     def _read(
-        self, state: ValidPolicy, selection: Selection, candidates: Collection[VolumeId], earlier: Collection[Child]
+        self,
+        state: ValidPolicy,
+        selection: Selection,
+        candidates: Collection[VolumeId],
+        earlier: Collection[PolicyBackup],
     ) -> PodGroups:
         own_names = {each.name for each in state.children}
         all_backups = with_plausible_times(self._context.inventory.policy_backups(state.key.namespace), state.now)

@@ -19,12 +19,12 @@ from cinderbank.controllers.context.owner_cache import SCAN_SLICE_DELAY
 from cinderbank.controllers.policy.coverage import check_coverage
 from cinderbank.controllers.policy.drills import run_drills
 from cinderbank.controllers.policy.due_work import DueWork, decide_due_work
-from cinderbank.controllers.policy.memory import persist_memory
 from cinderbank.controllers.policy.objective import objective_tags
 from cinderbank.controllers.policy.objects import PolicyObjects, VerifiedBackups
 from cinderbank.controllers.policy.pod_groups import PodGroupReader
 from cinderbank.controllers.policy.retention import PolicyRetention
 from cinderbank.controllers.policy.rollbacks import RollbackIndex
+from cinderbank.controllers.policy.schedule_state import persist_state
 from cinderbank.controllers.policy.selector import PolicySelector
 from cinderbank.controllers.policy.sets import (
     build_set_specs,
@@ -48,7 +48,15 @@ from cinderbank.controllers.policy.status import (
 )
 from cinderbank.controllers.policy.suspension import find_attached, read_suspension, with_resume_time
 from cinderbank.controllers.policy.volume_group import holds_snapshot, release, with_members
-from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
+from cinderbank.errors import (
+    BrokenInvariant,
+    CinderbankError,
+    Conflict,
+    Forbidden,
+    InvalidSpec,
+    Permanent,
+    requires_user,
+)
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import ProjectKey
@@ -65,9 +73,9 @@ from cinderbank.policy.schedule import (
     Concurrency,
     Run,
     RunDecision,
-    RunMemory,
     RunPlan,
     RunRules,
+    ScheduleState,
     plan_run,
     schedule_tags,
     with_run_ended,
@@ -76,7 +84,7 @@ from cinderbank.policy.schedule import (
 from cinderbank.policy.stagger import RunStagger
 from cinderbank.policy.stuck_cleanup import leftovers_by_volume, volumes_lacking_quota
 from cinderbank.policy.volume_selection import (
-    ChildState,
+    PolicyBackupState,
     RetryAttempt,
     Selection,
     limit_volumes,
@@ -170,7 +178,7 @@ class PolicyReconciler:
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
             return self._report_blocked(
-                PolicyState(**fields, rpo=rpo, suspended_site=suspended_site), error, human=True
+                PolicyState(**fields, rpo=rpo, suspended_site=suspended_site), error, needs_user=True
             )
         project = ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref)
         state = ValidPolicy(**fields, rpo=rpo, spec=spec, project=project, suspended_site=suspended_site)
@@ -186,7 +194,7 @@ class PolicyReconciler:
             coverage = check_coverage(self._context, self.objects, state, volumes, selection)
             rollbacks = self._rollbacks.read(self.objects, state)
         except CinderbankError as error:
-            return self._report_blocked(state, error, human=error.reason == NOT_ALLOWED)
+            return self._report_blocked(state, error, needs_user=error.reason == NOT_ALLOWED)
         if state.suspended_site:
             return self._report_suspended(state, rules, volumes, selection, coverage)
         return self._run_policy(state, rules, delay, volumes, selection, coverage, rollbacks)
@@ -210,9 +218,9 @@ class PolicyReconciler:
         coverage: Coverage,
     ) -> float:
         """Only write the status. Retention rests too, because no new backup replaces those that grow old."""
-        decision = with_runs_skipped(rules, state.before.to(RunMemory), state.children, state.since, state.now)
+        decision = with_runs_skipped(rules, state.before.to(ScheduleState), state.children, state.since, state.now)
         unprotected = self._find_unprotected(state, volumes, frozenset(each.id for each in selection.volumes))
-        outcome = PolicyResult(decision.memory, decision.next_at, coverage=coverage, unprotected=unprotected)
+        outcome = PolicyResult(decision.schedule_state, decision.next_at, coverage=coverage, unprotected=unprotected)
         status, _ = build_status(state, outcome, selection)
         attached = find_attached(self.objects, state.key.namespace, volumes, selection)
         self._context.writer.write_if_worth_it(state.raw, suspended_status(status, state, attached).dump())
@@ -232,35 +240,37 @@ class PolicyReconciler:
         state = _restart_expiry_after_gap(state, rules)
         work = decide_due_work(state, rules, repeat_delay, selection, rollbacks)
         self._warn_of_left_out_disks(state, selection, work.decision)
-        state, memory = self._begin_run(state, work.decision)
+        state, schedule_state = self._begin_run(state, work.decision)
         if is_stopped_since_rollback(rollbacks, selection.volumes, state.children):
             state = replace(state, spec=state.spec.with_optional_hooks())
         is_starting = work.decision.began
         stagger_seconds = 0.0
-        if memory.run is not None and _awaits_its_turn(state, memory.run):
+        if schedule_state.run is not None and _awaits_its_turn(state, schedule_state.run):
             is_starting = True
-            stagger_seconds = self._stagger.wait_seconds(state.project, memory.run.at, len(work.backups), self._clock())
+            stagger_seconds = self._stagger.wait_seconds(
+                state.project, schedule_state.run.at, len(work.backups), self._clock()
+            )
         try:
             if stagger_seconds:
-                outcome = PolicyResult(memory, work.decision.next_at)
+                outcome = PolicyResult(schedule_state, work.decision.next_at)
             elif is_starting and self._selector.pvcs_changed(state, selection):
                 return MIN_DELAY_SECONDS  # the next reconciliation continues the run, with the current PVCs
             else:
-                outcome = self._continue_run(state, memory, selection, work.backups, work.decision.next_at)
+                outcome = self._continue_run(state, schedule_state, selection, work.backups, work.decision.next_at)
         except Conflict:
             raise
         except CinderbankError as error:
-            human = needs_human(error.reason, retryable=not isinstance(error, Permanent))
-            return self._report_blocked(state, error, human=human)
+            needs_user = requires_user(error.reason, retryable=not isinstance(error, Permanent))
+            return self._report_blocked(state, error, needs_user=needs_user)
         outcome = replace(outcome, coverage=coverage, repeat_at=work.repeat_at)
-        if outcome.memory.run is None:  # a run that has created only some of its backups could look complete
+        if outcome.schedule_state.run is None:  # a run that has created only some of its backups could look complete
             retention = PolicyRetention(self._context, self.objects, state, rules, outcome)
             state, outcome = retention.apply(volumes, selection.volumes)
         unprotected = self._find_unprotected(state, volumes, work.covered)
         outcome = replace(outcome, unprotected=unprotected)
         selected = frozenset(each.id for each in selection.volumes)
         outcome = run_drills(self._context, self.objects, state, rules, selected, outcome)
-        verified = self.objects.standing(state.key, state.children, coverage.lines)
+        verified = self.objects.verified_backups(state.key, state.children, coverage.lineages)
         status, rpo_at = build_status(state, outcome, selection, verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
         if _has_next_batch(outcome, verified):
@@ -301,78 +311,80 @@ class PolicyReconciler:
         found = inventory.unprotected(state.key, project, protectable_ids(volumes))
         return None if found is None else [volume for volume in volumes if volume.id in found]
 
-    def _begin_run(self, state: ValidPolicy, decision: RunDecision) -> tuple[ValidPolicy, RunMemory]:
+    def _begin_run(self, state: ValidPolicy, decision: RunDecision) -> tuple[ValidPolicy, ScheduleState]:
         """Write a new run to the status before any of its backups is created. Report repeats and missed runs."""
-        memory = decision.memory
-        if decision.began and memory.run is not None and memory.run.repeat:
+        schedule_state = decision.schedule_state
+        if decision.began and schedule_state.run is not None and schedule_state.run.repeat:
             self._context.events.say(state.raw, "BackupsRepeated", "failed backups of the last run are retried")
             if state.spec.retention.max_deletes_per_run is None:  # the default limit must keep up with repeats
-                memory = replace(memory, deleted_in_run=0)
+                schedule_state = replace(schedule_state, deleted_in_run=0)
         if decision.ahead_until is not None:
             self._context.events.say(state.raw, "ClockWasAhead", format_clock_ahead(decision.ahead_until), warning=True)
         if decision.missed:
             log.warning("%d runs were missed", decision.missed)
-            self._context.events.say(state.raw, "RunMissed", format_missed_runs(memory, decision.missed), warning=True)
+            self._context.events.say(
+                state.raw, "RunMissed", format_missed_runs(schedule_state, decision.missed), warning=True
+            )
         if decision.began:
-            state = persist_memory(self._context, state, memory)
-        return state, memory
+            state = persist_state(self._context, state, schedule_state)
+        return state, schedule_state
 
     def _continue_run(
         self,
         state: ValidPolicy,
-        memory: RunMemory,
+        schedule_state: ScheduleState,
         selection: Selection,
         chosen: Mapping[VolumeId, RetryAttempt | None],
         next_at: datetime,
     ) -> PolicyResult:
         """Create the next batch of the current run's backups. A permanent rejection stops neither the other backups nor
         retention, whose deletions may free the quota that caused it."""
-        if memory.run is None:
-            return PolicyResult(memory, next_at)
+        if schedule_state.run is None:
+            return PolicyResult(schedule_state, next_at)
         concurrency = state.spec.concurrency_policy
-        if concurrency is None or state.spec.group or memory.run.repeat:
+        if concurrency is None or state.spec.group or schedule_state.run.repeat:
             concurrency = Concurrency.FORBID
-        plan = self._plan_run(state, memory.run, selection, chosen, concurrency)
+        plan = self._plan_run(state, schedule_state.run, selection, chosen, concurrency)
         created = 0
         errors: list[CinderbankError] = []
         has_hooks = state.spec.is_one_unit
-        pod_groups = self._pod_groups.groups_in(memory.run, state, selection, chosen)
+        pod_groups = self._pod_groups.groups_in(schedule_state.run, state, selection, chosen)
         divided = divide_into_sets(sorted(chosen), selection.servers, has_hooks=has_hooks, pod_groups=pod_groups)
         all_ids = [*(each.id for each in selection.volumes), *selection.unseen]
         units = group_dependent_volumes(all_ids, selection.servers, has_hooks=has_hooks, pod_groups=pod_groups)
-        sets = build_set_specs(state.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
+        sets = build_set_specs(state.key.name, schedule_state.run.at, divided, frozenset(plan.left_out), units)
         missing = frozenset(plan.create)
         names = {each.id: each.name for each in selection.volumes}
         size = len(limit_volumes(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, state.children))
         timetable = state.spec.to_rules(state.key.uid).timetable
-        schedule_tags_of = cache(partial(schedule_tags, timetable, state.children, memory.run))
-        objective = objective_tags(self._context.api, state, memory.run.at) if missing else {}
+        schedule_tags_of = cache(partial(schedule_tags, timetable, state.children, schedule_state.run))
+        objective = objective_tags(self._context.api, state, schedule_state.run.at) if missing else {}
         batch_size = min(max(BATCH_SIZE, len(chosen) // _BATCHES_PER_LARGE_RUN), _MAX_BATCH_SIZE)
         for volume_id in (each for each in sets if each in missing):
             if created == batch_size:
                 break
             try:
                 for child in state.children if concurrency is Concurrency.REPLACE else ():
-                    if child.volume_id == volume_id and child.state is ChildState.WORKING:
+                    if child.volume_id == volume_id and child.state is PolicyBackupState.WORKING:
                         self.objects.cancel_child(state.key, child)
-                server = self._describe_server(state, selection, volume_id, memory.run, chosen[volume_id])
+                server = self._describe_server(state, selection, volume_id, schedule_state.run, chosen[volume_id])
                 name = names.get(volume_id, "")
                 attempt = chosen[volume_id]
-                number = number_of(attempt.run_at if attempt else memory.run.at)
+                number = number_of(attempt.run_at if attempt else schedule_state.run.at)
                 tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number), **objective}
                 tags |= stand_in_tags(selection.floor, volume_id)
-                tags |= schedule_tags_of(attempt.run_at if attempt else memory.run.at)
+                tags |= schedule_tags_of(attempt.run_at if attempt else schedule_state.run.at)
                 tags |= pod_group_tags(pod_groups, volume_id)
                 self.objects.create_child(
-                    state.key, state.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, tags
+                    state.key, state.spec, volume_id, schedule_state.run, server, sets[volume_id], attempt, name, tags
                 )
                 created += 1
             except (InvalidSpec, Forbidden) as error:
                 errors.append(error)
         if created + len(errors) < len(plan.create):
-            return PolicyResult(memory, next_at)
-        log.info("run of %s: %d backups created, %d rejected", format_time(memory.run.at), created, len(errors))
+            return PolicyResult(schedule_state, next_at)
+        log.info("run of %s: %d backups created, %d rejected", format_time(schedule_state.run.at), created, len(errors))
         if plan.left_out:
             message = (
                 f"{len(plan.left_out)} volumes were skipped: an earlier backup is still running, or cannot delete its"
@@ -382,7 +394,7 @@ class PolicyReconciler:
         rejection = None
         # Other unreachable servers may turn out not to match, so they are reported only while their cell is down.
         missed_servers = state.known_server_ids().intersection(selection.unreachable_servers)
-        if missed_servers and not memory.run.repeat:
+        if missed_servers and not schedule_state.run.repeat:
             rejection = missed_servers_condition(sorted(missed_servers))
             self._context.events.say(state.raw, rejection.reason, rejection.message, warning=True)
         if errors:
@@ -390,11 +402,11 @@ class PolicyReconciler:
             rejection = rejection_condition(len(errors), errors[0])
             self._context.events.say(state.raw, "BackupsRefused", rejection.message, warning=True)
         return PolicyResult(
-            with_run_ended(memory),
+            with_run_ended(schedule_state),
             next_at,
             left_out=len(plan.left_out),
             not_made=rejection,
-            was_repeat=bool(memory.run.repeat),
+            was_repeat=bool(schedule_state.run.repeat),
         )
 
     def _plan_run(
@@ -411,21 +423,23 @@ class PolicyReconciler:
         skipped = volumes_lacking_quota(leftovers, self.objects.quota_left(state.project)).intersection(plan.create)
         return RunPlan(tuple(each for each in plan.create if each not in skipped), (*plan.left_out, *sorted(skipped)))
 
-    def _report_blocked(self, state: PolicyState, error: CinderbankError, *, human: bool) -> float:
+    def _report_blocked(self, state: PolicyState, error: CinderbankError, *, needs_user: bool) -> float:
         """Write the status of a blocked policy; return the retry delay. The schedule is evaluated once it can work."""
         self._context.metrics.error(error.reason)
         self._context.inventory.keep_selection(state.key)
-        verified = self.objects.standing(state.key, state.children, {v.id: v.id for v in last_known_volumes(state)})
-        status, rpo_deadline = blocked_status(state, error, human=human, standing=verified)
+        verified = self.objects.verified_backups(
+            state.key, state.children, {v.id: v.id for v in last_known_volumes(state)}
+        )
+        status, rpo_deadline = blocked_status(state, error, needs_user=needs_user, verified_backups=verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
-        retry = MAX_DELAY_SECONDS if human else self._context.retry_seconds
+        retry = MAX_DELAY_SECONDS if needs_user else self._context.retry_seconds
         return min(retry, _seconds_until(rpo_deadline, state.now))
 
 
 def _restart_expiry_after_gap(state: ValidPolicy, rules: RunRules) -> ValidPolicy:
     """Forget since when volumes are gone after a long outage or a clock jump, which must not expire their backups."""
     before = state.before
-    if before.gone_volumes and has_observation_gap(rules.timetable, before.to(RunMemory).judged_until, state.now):
+    if before.gone_volumes and has_observation_gap(rules.timetable, before.to(ScheduleState).judged_until, state.now):
         return replace(state, before=before.model_copy(update={"gone_volumes": None}))
     return state
 
@@ -439,11 +453,11 @@ def _awaits_its_turn(state: ValidPolicy, run: Run) -> bool:
 def _has_next_batch(outcome: PolicyResult, verified: VerifiedBackups) -> bool:
     """Return True if more backups are to be created, deleted, or looked up in the bank."""
     has_more_to_look_up = not verified.is_proven and not verified.error
-    return outcome.memory.run is not None or outcome.more or has_more_to_look_up
+    return outcome.schedule_state.run is not None or outcome.more or has_more_to_look_up
 
 
 def _is_adopting(outcome: PolicyResult) -> bool:
-    search = outcome.recalled
+    search = outcome.orphans
     return search is not None and bool(search.is_reading or search.adopted)
 
 
@@ -451,7 +465,7 @@ def _waits_for_bank(state: ValidPolicy, outcome: PolicyResult, verified: Verifie
     """Return True if the policy waits for a change of its bank, which no watch reports to it."""
     is_unreadable = verified.error is not None
     is_read_only = state.bank_refusal is not None
-    are_orphans_unknown = outcome.recalled is not None and outcome.recalled.left is None
+    are_orphans_unknown = outcome.orphans is not None and outcome.orphans.left is None
     return is_unreadable or is_read_only or are_orphans_unknown
 
 

@@ -13,9 +13,9 @@ from datetime import datetime
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.adoption import confirm_gone, find_and_adopt_orphans, find_gone_volumes
 from cinderbank.controllers.policy.cluster_rules import read_cluster_rules
-from cinderbank.controllers.policy.memory import persist_memory
 from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.ownership import DeletionGuard
+from cinderbank.controllers.policy.schedule_state import persist_state
 from cinderbank.controllers.policy.status import PolicyResult, ValidPolicy
 from cinderbank.controllers.policy.unsupported_fields import deletion_refusal
 from cinderbank.errors import CinderbankError, Permanent, Unavailable
@@ -32,8 +32,8 @@ from cinderbank.policy.retention import (
     has_schedule,
     with_delete_limit,
 )
-from cinderbank.policy.schedule import RunMemory, RunRules
-from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.policy.schedule import RunRules, ScheduleState
+from cinderbank.policy.volume_selection import PolicyBackup, PolicyBackupState
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +48,7 @@ class _Verified:
     to_delete: list[RetentionVerdict] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
     """The names of the backups that the bank does not have intact."""
-    unreadable: list[Child] = field(default_factory=list)
+    unreadable: list[PolicyBackup] = field(default_factory=list)
 
 
 class PolicyRetention:
@@ -99,7 +99,7 @@ class PolicyRetention:
         orphans = find_and_adopt_orphans(
             self._context, self._objects, state, self._run_rules, rules, volumes, selected, self._clusters
         )
-        self._outcome = replace(self._outcome, gone=gone_since, recalled=orphans)
+        self._outcome = replace(self._outcome, gone=gone_since, orphans=orphans)
         # Adopted backups stay while another cluster may use them, or while the inventory lacks those just adopted.
         prunes_adopted = spec.adopt == "Prune" and orphans.is_alone and not orphans.adopted
         return replace(rules, expired=expired_volumes(gone_since, expiry, state.now), prunes_adopted=prunes_adopted)
@@ -107,10 +107,10 @@ class PolicyRetention:
     def _decide_from_inventory(self, rules: RetentionRules) -> tuple[RetentionRules, Sequence[RetentionVerdict]]:
         """Make the first decision, which the status shows. Also return the rules, with the backups of other owners."""
         # A volume that is no longer selected gets no new backups. It keeps all that it has, until it expires.
-        in_scope = rules.expired.union(self._outcome.coverage.lines)
+        in_scope = rules.expired.union(self._outcome.coverage.lineages)
         children = [each for each in self._state.children if each.volume_id in in_scope]
         needed = self._needed(rules, self._state.children)
-        deleted = self._outcome.memory.deleted_in_run
+        deleted = self._outcome.schedule_state.deleted_in_run
         verdicts = evaluate_retention(rules, children, self._zone, deleted, needed, self._lineages)
         self._guard.read_ahead(verdicts)
         if self._guard.reasons:
@@ -121,7 +121,7 @@ class PolicyRetention:
         self._outcome = replace(self._outcome, verdicts=verdicts, lost=_lost_names(verdicts), not_owned=not_owned)
         return rules, verdicts
 
-    def _needed(self, rules: RetentionRules, children: Sequence[Child]) -> Mapping[str, RetentionReason]:
+    def _needed(self, rules: RetentionRules, children: Sequence[PolicyBackup]) -> Mapping[str, RetentionReason]:
         """Return the backups that stay for the sake of the cluster or of a group, by name."""
         for_cluster = kept_by_clusters(self._clusters, children, self._lineages)
         return for_cluster | backups_in_kept_groups(rules, children, self._zone, self._lineages)
@@ -152,22 +152,24 @@ class PolicyRetention:
         """Make the second decision, for only as many volumes as fill one batch."""
         verified = _Verified()
         # Failed backups go first, without the bank: they have no data there, and pile up when it is unreachable.
-        for state in (ChildState.FAILED, ChildState.GOOD):
+        for state in (PolicyBackupState.FAILED, PolicyBackupState.GOOD):
             lineages = self._lineages_to_prune(first_verdicts, state)
             for first in range(0, len(lineages), DELETE_BATCH_SIZE):
                 batch = frozenset(lineages[first : first + DELETE_BATCH_SIZE])
                 planned = len(verified.to_delete)
-                verdicts = self._current_verdicts(rules, batch, planned, checks_bank=state is ChildState.GOOD)
+                verdicts = self._current_verdicts(rules, batch, planned, checks_bank=state is PolicyBackupState.GOOD)
                 verified.to_delete += [each for each in verdicts if not each.kept and each.child.state is state]
                 verified.lost += _lost_names(verdicts)
-                verified.unreadable += [each.child for each in verdicts if each.child.state is ChildState.UNREADABLE]
+                verified.unreadable += [
+                    each.child for each in verdicts if each.child.state is PolicyBackupState.UNREADABLE
+                ]
                 if len(verified.to_delete) >= DELETE_BATCH_SIZE:
                     break
             if verified.to_delete:
                 break
         return replace(verified, to_delete=verified.to_delete[:DELETE_BATCH_SIZE])
 
-    def _lineages_to_prune(self, verdicts: Sequence[RetentionVerdict], state: ChildState) -> list[VolumeId]:
+    def _lineages_to_prune(self, verdicts: Sequence[RetentionVerdict], state: PolicyBackupState) -> list[VolumeId]:
         """Return the lineages with a backup in this state that is due for deletion, oldest backup first."""
         due = [each.child for each in verdicts if each.is_due_for_deletion and each.child.state is state]
         due.sort(key=lambda each: (each.point_at, each.name))
@@ -186,7 +188,7 @@ class PolicyRetention:
         current = self._objects.verified_children(state.key, to_read, count_to_check, state.children, self._lineages)
         needed = self._needed(rules, current)
         children = [each for each in current if each.volume_id in volumes]
-        deleted = self._outcome.memory.deleted_in_run + planned
+        deleted = self._outcome.schedule_state.deleted_in_run + planned
         return evaluate_retention(rules, children, self._zone, deleted, needed, self._lineages)
 
     def _report_findings(self, verified: _Verified) -> None:
@@ -208,7 +210,7 @@ class PolicyRetention:
 
     def _delete(self, verdicts: Sequence[RetentionVerdict]) -> None:
         """Delete backups. Their number is persisted first, so that an interrupted run never exceeds its limit."""
-        self._state = persist_memory(self._context, self._state, self._memory_after(len(verdicts)))
+        self._state = persist_state(self._context, self._state, self._state_after(len(verdicts)))
         deleted = 0
         error = None
         for verdict in verdicts:
@@ -224,11 +226,13 @@ class PolicyRetention:
                 deleted += 1
                 self._announce_deletion(verdict)
         more = deleted > 0 and error is None
-        self._outcome = replace(self._outcome, memory=self._memory_after(deleted), more=more, retention_error=error)
+        self._outcome = replace(
+            self._outcome, schedule_state=self._state_after(deleted), more=more, retention_error=error
+        )
 
-    def _memory_after(self, deletions: int) -> RunMemory:
-        memory = self._outcome.memory
-        return replace(memory, deleted_in_run=memory.deleted_in_run + deletions)
+    def _state_after(self, deletions: int) -> ScheduleState:
+        schedule_state = self._outcome.schedule_state
+        return replace(schedule_state, deleted_in_run=schedule_state.deleted_in_run + deletions)
 
     def _announce_deletion(self, verdict: RetentionVerdict) -> None:
         reasons = ", ".join(verdict.why)
@@ -240,10 +244,10 @@ class PolicyRetention:
 
 
 def _lost_names(verdicts: Iterable[RetentionVerdict]) -> list[str]:
-    return [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
+    return [each.child.name for each in verdicts if each.child.state is PolicyBackupState.LOST]
 
 
-def _sibling_volumes(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
+def _sibling_volumes(children: Sequence[PolicyBackup], volumes: frozenset[VolumeId]) -> set[VolumeId]:
     """Return the volumes that have shared a server, a Pod, or a set with hooks, with one of `volumes`."""
     ours = [each for each in children if each.volume_id in volumes]
     sets = {each.set_name for each in ours if each.set_name and (each.has_hooks or each.pod_group)}

@@ -50,7 +50,7 @@ class PolicySelector:
                 remaining.difference_update(each.id for each in taken.volumes)
             include = replace(include, ids=include.ids | remaining | floor.volumes)
         volumes = self._objects.volumes(state.project, frozenset(map(VolumeId, include.ids)))
-        selection = select_volumes(volumes, include, exclude, claims_cut=included.cut or excluded.cut)
+        selection = select_volumes(volumes, include, exclude, pvcs_truncated=included.cut or excluded.cut)
         if selector.remaining_pvcs:  # a volume that has left its PVC, or moved to another policy, is not lost
             others = (each.id for each in volumes if not include.matches(each))
             selection = replace(selection, excluded=selection.excluded.union(others))

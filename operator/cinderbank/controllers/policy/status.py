@@ -43,12 +43,12 @@ from cinderbank.policy.health import (
 )
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.rpo import RpoVerdict, evaluate_rpo, rpo_start_time
-from cinderbank.policy.schedule import RunMemory
+from cinderbank.policy.schedule import ScheduleState
 from cinderbank.policy.volume_selection import (
     MAX_SELECTED_PVCS,
     NOTHING_REMAINS,
-    Child,
-    ChildState,
+    PolicyBackup,
+    PolicyBackupState,
     Selection,
     newest_good_backups,
 )
@@ -94,7 +94,7 @@ def has_nothing_remaining(spec: VolumeBackupPolicySpec, selection: Selection) ->
 def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
     """Return Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
     count, absent = len(selection.volumes), selection.absent
-    if selection.claims_cut:
+    if selection.pvcs_truncated:
         return stalled_conditions("TooManyClaims", TOO_MANY_PVCS)
     if has_nothing_remaining(spec, selection):
         return ready_conditions(NOTHING_REMAINS, "the namespace has no Cinder PVC that needs this policy")
@@ -152,7 +152,7 @@ def rpo_condition(verdict: RpoVerdict | None) -> Condition:
 
 
 def retention_condition(
-    verdicts: Sequence[RetentionVerdict], *, dry_run: bool, unjudged: Sequence[Child] = ()
+    verdicts: Sequence[RetentionVerdict], *, dry_run: bool, unjudged: Sequence[PolicyBackup] = ()
 ) -> Condition:
     due = sum(1 for each in verdicts if not each.kept)
     deferred = sum(1 for each in verdicts if RetentionReason.DELETES_LIMITED in each.why)
@@ -187,8 +187,8 @@ def lost_backups_condition(names: Sequence[str]) -> Condition:
     return Condition("RetentionApplied", "False", "BackupLost", message)
 
 
-def format_missed_runs(memory: RunMemory, count: int) -> str:
-    last = memory.last_missed_at
+def format_missed_runs(schedule_state: ScheduleState, count: int) -> str:
+    last = schedule_state.last_missed_at
     until = "" if last is None else f", the last before or at {format_time(last)}"
     return f"{count} scheduled runs were missed{until}"
 
@@ -211,7 +211,7 @@ class PolicyState:
     key: Key
     raw: Raw
     before: VolumeBackupPolicyStatus
-    children: Sequence[Child]
+    children: Sequence[PolicyBackup]
     since: datetime
     """When the policy was created."""
     now: datetime
@@ -251,7 +251,7 @@ class OrphanSearch:
 class PolicyResult:
     """What a reconciliation has done, for the status."""
 
-    memory: RunMemory
+    schedule_state: ScheduleState
     next_at: datetime
     left_out: int | None = None
     """Number of volumes that the run has skipped; None unless a run has just ended."""
@@ -271,33 +271,35 @@ class PolicyResult:
     repeat_at: datetime | None = None
     was_repeat: bool = False
     """True if the run that has just ended was a repeat."""
-    recalled: OrphanSearch | None = None
+    orphans: OrphanSearch | None = None
     gone: Mapping[VolumeId, datetime] | None = None
-    """Since when each volume with expiring backups is gone. None, like `recalled`, if retention stopped earlier."""
+    """Since when each volume with expiring backups is gone. None, like `orphans`, if retention stopped earlier."""
     not_owned: Mapping[str, str] = field(default_factory=dict)
     """Why backups that no rule keeps must not be deleted by this namespace, by name."""
 
 
 def build_status(
-    tick: ValidPolicy, outcome: PolicyResult, selection: Selection, standing: VerifiedBackups | None = None
+    state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified_backups: VerifiedBackups | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
     """Return the status, and when RPOMet becomes False without a new backup."""
-    standing = standing or VerifiedBackups(tick.children, newest_good_backups(tick.children))
-    before, newest = tick.before, newest_good_backups(standing.children)
+    verified_backups = verified_backups or VerifiedBackups(state.children, newest_good_backups(state.children))
+    before, newest = state.before, newest_good_backups(verified_backups.children)
     volumes, coverage = selection.volumes, outcome.coverage
-    conditions = _health_conditions(tick, outcome, selection, standing)
+    conditions = _health_conditions(state, outcome, selection, verified_backups)
     unseen = (VolumeFacts(id=volume_id, name=pvc, status="", size_gib=0) for volume_id, pvc in selection.unseen.items())
     required = [*volumes, *coverage.lost, *unseen] if volumes else []
     met, rpo_due_at = (
-        (None, None) if has_nothing_remaining(tick.spec, selection) else _evaluate_rpo(tick, required, standing)
+        (None, None)
+        if has_nothing_remaining(state.spec, selection)
+        else _evaluate_rpo(state, required, verified_backups)
     )
-    conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled))
+    conditions += filter(None, (met, _evaluate_retention(state, outcome), outcome.drilled))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
-    last_success_at = max((each for each in ends if each and not is_in_future(each, tick.now)), default=None)
+    last_success_at = max((each for each in ends if each and not is_in_future(each, state.now)), default=None)
     status = before.model_copy(
         update={
-            "observed_generation": tick.raw["metadata"].get("generation", 0),
-            "conditions": status_conditions(tick.raw, conditions, tick.now),
+            "observed_generation": state.raw["metadata"].get("generation", 0),
+            "conditions": status_conditions(state.raw, conditions, state.now),
             "next_run_time": outcome.next_at,
             "next_repeat_time": outcome.repeat_at,
             "last_success_time": last_success_at,
@@ -305,19 +307,19 @@ def build_status(
             "volumes_covered": sum(volume.id in newest for volume in volumes),
             "volumes": _list_worst_first(volumes, newest),
             "selected_volume_ids": _list_ids(volumes) if len(volumes) > MAX_LISTED else None,
-            "late_volume_ids": _late_volume_ids(tick, required, standing.points),
-            "oldest_recovery_point": _oldest_point(tick, required, standing.points),
+            "late_volume_ids": _late_volume_ids(state, required, verified_backups.points),
+            "oldest_recovery_point": _oldest_point(state, required, verified_backups.points),
             "lost_volumes": _list_worst_first(coverage.lost, newest) or None,
             "released_volume_ids": tuple(sorted(coverage.released)[:MAX_RELEASED_VOLUMES]) or None,
-            "observed_selector": tick.spec.volumes.digest(),
+            "observed_selector": state.spec.volumes.digest(),
             "root_disks_left_out": root_disks_status(selection),
             "verify": None,
-            "retention": _retention_status(tick, outcome),
+            "retention": _retention_status(state, outcome),
             **_history_fields(outcome),
             "unprotected": _unprotected_status(outcome.unprotected),
         }
     )
-    return status.remembering(outcome.memory), rpo_due_at
+    return status.remembering(outcome.schedule_state), rpo_due_at
 
 
 def _history_fields(outcome: PolicyResult) -> dict[str, object]:
@@ -325,7 +327,7 @@ def _history_fields(outcome: PolicyResult) -> dict[str, object]:
     if outcome.gone is not None:
         gone = (GoneVolume(volume_id=each, since_time=at) for each, at in sorted(outcome.gone.items()))
         fields["gone_volumes"] = tuple(gone) or None
-    if outcome.recalled is not None and (orphans := outcome.recalled.left) is not None:
+    if outcome.orphans is not None and (orphans := outcome.orphans.left) is not None:
         times = [each.point_at.replace(microsecond=0) for each in orphans.ours]
         earlier = EarlierBackups(
             count=len(orphans.ours),
@@ -340,7 +342,7 @@ def _history_fields(outcome: PolicyResult) -> dict[str, object]:
 
 def _awaits_first_pvc(state: ValidPolicy, selection: Selection) -> bool:
     """Return True for a policy that may have been applied together with its PVCs, which take a while to be bound."""
-    if state.spec.volumes.persistent_volume_claims is None or selection.volumes or selection.claims_cut:
+    if state.spec.volumes.persistent_volume_claims is None or selection.volumes or selection.pvcs_truncated:
         return False
     return state.now - state.since < FIRST_PVC_TIMEOUT and not has_nothing_remaining(state.spec, selection)
 
@@ -389,7 +391,7 @@ def _health_conditions(
     elif stuck:
         message = f"the status of {len(stuck)} VolumeBackups was never written; see the Events of {min(stuck)}"
         readiness = stalled_conditions("BackupsNotStarted", message)
-    elif not selection.claims_cut and (gap := coverage_problem(selection, outcome.coverage)):
+    elif not selection.pvcs_truncated and (gap := coverage_problem(selection, outcome.coverage)):
         readiness = stalled_conditions(*gap)
     elif baseline[0].status != "True":
         readiness = baseline
@@ -420,11 +422,11 @@ def _evaluate_rpo(
         return None, None
     verdict = evaluate_rpo(state.rpo, volumes, verified.points, state.now, state.since)
     if verdict is None or not verdict.met:
-        return rpo_condition(verdict), None if verdict is None else verdict.turns_at
+        return rpo_condition(verdict), None if verdict is None else verdict.next_late_at
     condition, no_backup = rpo_condition(verdict), {each.id for each in volumes} - verified.points.keys()
     unused = [each for each in verified.children if each.volume_id in no_backup]
-    lost = sorted(each.name for each in unused if each.state is ChildState.LOST)
-    unreadable = [each for each in unused if each.state is ChildState.UNREADABLE]
+    lost = sorted(each.name for each in unused if each.state is PolicyBackupState.LOST)
+    unreadable = [each for each in unused if each.state is PolicyBackupState.UNREADABLE]
     if (lost or unreadable) and verified.error is not None:
         condition = Condition("RPOMet", "False", verified.error.reason, verified.error.message)
     elif unreadable:
@@ -438,17 +440,17 @@ def _evaluate_rpo(
         condition = Condition("RPOMet", "Unknown", "NoBackupYet", message)
     elif not verified.is_proven:
         condition = Condition("RPOMet", "Unknown", "NotConfirmed", "the bank has not confirmed the newest backups yet")
-    return condition, verdict.turns_at
+    return condition, verdict.next_late_at
 
 
 def _oldest_point(
-    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]
+    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, PolicyBackup]
 ) -> datetime | None:
     return min((rpo_start_time(each, points.get(each.id), state.since) for each in volumes), default=None)
 
 
 def _late_volume_ids(
-    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]
+    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, PolicyBackup]
 ) -> tuple[str, ...] | None:
     if state.rpo is None:
         return None
@@ -477,24 +479,24 @@ def last_known_volumes(about: PolicyState) -> list[VolumeFacts]:
 
 
 def blocked_status(
-    about: PolicyState, error: CinderbankError, *, human: bool, standing: VerifiedBackups | None = None
+    about: PolicyState, error: CinderbankError, *, needs_user: bool, verified_backups: VerifiedBackups | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
     """Return the status of a policy that cannot work now, and when RPOMet becomes False without a new backup. RPOMet
     matters most in an outage, so it uses the last known volumes. RetentionApplied may be stale, and is left out."""
     before, volumes = about.before, last_known_volumes(about)
-    standing = standing or VerifiedBackups(about.children, newest_good_backups(about.children))
-    conditions = [*(stalled_conditions(error.reason, error.message) if human else retrying_conditions(error))]
+    verified_backups = verified_backups or VerifiedBackups(about.children, newest_good_backups(about.children))
+    conditions = [*(stalled_conditions(error.reason, error.message) if needs_user else retrying_conditions(error))]
     if about.suspended_site:
         return _with_suspension(before, about, conditions), None
     # An outage of the cloud does not change these.
     kept = (_previous_condition(before, type_) for type_ in ("BackupsMade", "Drilled"))
-    met, rpo_due_at = _evaluate_rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
+    met, rpo_due_at = _evaluate_rpo(about, volumes, verified_backups) if volumes else _rpo_without_volumes(about)
     conditions += filter(None, (*kept, met))
     changes = {
         "observed_generation": about.raw["metadata"].get("generation", 0),
         "conditions": status_conditions(about.raw, conditions, about.now),
-        "late_volume_ids": _late_volume_ids(about, volumes, standing.points),
-        "oldest_recovery_point": _oldest_point(about, volumes, standing.points),
+        "late_volume_ids": _late_volume_ids(about, volumes, verified_backups.points),
+        "oldest_recovery_point": _oldest_point(about, volumes, verified_backups.points),
     }
     return before.model_copy(update=changes), rpo_due_at
 
@@ -505,7 +507,7 @@ def suspended_status(
     """Return `status` as that of a policy whose namespace is suspended. `attached` names the volumes in use."""
     if not attached:
         return _with_suspension(status, state, ready_conditions(NAMESPACE_SUSPENDED, _describe_suspension(state)))
-    message = f"{_describe_suspension(state)}, but these volumes are attached: {format_names(attached, most=5)}"
+    message = f"{_describe_suspension(state)}, but these volumes are attached: {format_names(attached, maximum=5)}"
     return _with_suspension(status, state, stalled_conditions(SUSPENDED_IN_USE, message))
 
 
@@ -572,9 +574,9 @@ def _evaluate_retention(state: ValidPolicy, outcome: PolicyResult) -> Condition 
         return _not_owner_condition(outcome.not_owned, state)
     if outcome.verdicts is None:
         return _previous_condition(state.before, "RetentionApplied")
-    judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
+    judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lineages, outcome.gone or ())
     others = (each for each in state.children if each.volume_id not in judged)
-    unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
+    unjudged = [each for each in others if each.state is PolicyBackupState.GOOD and not each.hold]
     applied = retention_condition(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
     return _with_orphans(applied, state, outcome) if applied.status == "True" else applied
 
@@ -600,7 +602,7 @@ def _not_owner_condition(refusals: Mapping[str, str], state: ValidPolicy) -> Con
 
 def _with_orphans(applied: Condition, state: ValidPolicy, outcome: PolicyResult) -> Condition:
     """Return the True condition `applied`, or another if retention may not reach all earlier backups in the bank."""
-    search, adopt = outcome.recalled, state.spec.retention.adopt
+    search, adopt = outcome.orphans, state.spec.retention.adopt
     verdicts = outcome.verdicts or ()
     if search is None or not state.spec.retention.has_rules:
         return applied
@@ -644,7 +646,7 @@ def _preview_entry(verdict: RetentionVerdict) -> RetentionPreviewEntry:
     return RetentionPreviewEntry(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=reasons)
 
 
-def _list_worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, Child]) -> tuple[PolicyVolume, ...]:
+def _list_worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, PolicyBackup]) -> tuple[PolicyVolume, ...]:
     points = {volume.id: newest[volume.id].point_at for volume in volumes if volume.id in newest}
     no_backup = sorted((each for each in volumes if each.id not in points), key=lambda each: each.id)
     others = sorted((each for each in volumes if each.id in points), key=lambda each: (points[each.id], each.id))

@@ -10,7 +10,7 @@ from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
-from cinderbank.policy.volume_selection import ChildState
+from cinderbank.policy.volume_selection import PolicyBackupState
 from cinderbank.runs.intents import BACKUP_TAG
 
 LEFT = "GroupSnapshotLeft"
@@ -55,7 +55,7 @@ def _are_deleted(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> bo
     if spec.template.spec.cloud_credentials_ref.cluster_bank:
         return True  # it cannot have any
     children = context.inventory.children(key.namespace, key.name)
-    if any(each.state is ChildState.WORKING for each in children):
+    if any(each.state is PolicyBackupState.WORKING for each in children):
         return False
     cloud, name = _cloud(context, key, spec), re.compile(f"cinderbank-{re.escape(key.uid)}-[0-9]{{14}}-group")
     ours = [snapshot_id for snapshot_id, called in cloud.groups.snapshots().items() if name.fullmatch(called)]

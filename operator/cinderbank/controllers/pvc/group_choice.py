@@ -99,7 +99,7 @@ class GroupBank:
         return self._to_selection(own, choice, selector)
 
     def _candidates(self, own: VolumeHistory) -> list[str]:
-        pvcs = {each.claim for each in own.possible_members if each.claim}
+        pvcs = {each.pvc for each in own.possible_members if each.pvc}
         return sorted(name for namespace, name in pvcs if namespace == self.namespace and name != self.name)
 
     def _read_histories(self, own: VolumeHistory, names: Sequence[str], selector: BackupSelector) -> Histories:

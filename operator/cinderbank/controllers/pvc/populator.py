@@ -143,7 +143,7 @@ class Populator:
         """Create or delete the restore of one PVC; return the seconds until the next call. Raises API server errors."""
         api = self._context.api
         # The restores are read before the PVC: if one has completed, the PVC is seen with its volume.
-        peers = self._context.claim_restores.of_claim(key.namespace, key.name).values()
+        peers = self._context.pvc_restores.of_pvc(key.namespace, key.name).values()
         # A completed restore may clean up for years, because Glance keeps an image that has a clone.
         active = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
         others = sorted(each.name for each in active if each.name != key.uid)
@@ -263,16 +263,16 @@ def parse_populator_pvc(raw: Mapping[str, Any]) -> PopulatorPvc | None:
     )
 
 
-def restore_spec(claim: Key, policy: VolumeBackupPolicy) -> Raw:
+def restore_spec(pvc: Key, policy: VolumeBackupPolicy) -> Raw:
     """Return the spec of the restore that populates a PVC. The rest of the policy need not be valid."""
     template, options = policy.spec.template.spec, or_empty(policy.spec.restore, PolicyRestore)
-    tags = {PVC_NAMESPACE_TAG: claim.namespace, PVC_NAME_TAG: claim.name}
+    tags = {PVC_NAMESPACE_TAG: pvc.namespace, PVC_NAME_TAG: pvc.name}
     bank = {
         "bankRef": {"name": (options.bank_ref or template.bank_ref).name},
         # Copy asOf unparsed: an unreadable time must not mean the present.
         "selector": _omit_empty(tags=tags, site=options.site, asOf=raw_json(options).get("asOf")),
     }
-    target = {"name": claim.name, "mode": str(PvcMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
+    target = {"name": pvc.name, "mode": str(PvcMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
     return _omit_empty(
         source={"bank": bank | _omit_empty(emptyIfNone=dict(raw_json(options.empty_if_none)))},
         cloudCredentialsRef=dict(raw_json(template.cloud_credentials_ref)),
@@ -324,7 +324,8 @@ def _restore_facts(pvc: Key, restore: VolumeRestore) -> PopulatorRestore:
         asked=metadata.annotations.get(DIGEST_ANNOTATION, ""),
         attempt=int(attempt) if attempt.isdecimal() and len(attempt) < 10 else 1,
         persistent_volume=intents.persistent_volume_name(metadata.uid),
-        is_binding=status.swap is not None or any(each.step == intents.PERSISTENT_VOLUME for each in status.intents),
+        is_binding=status.rollback is not None
+        or any(each.step == intents.PERSISTENT_VOLUME for each in status.intents),
         is_deleting=restore.is_deleting,
         outcome=outcome.phase if outcome else "",
         ended_at=outcome.at if outcome and outcome.final else None,

@@ -21,9 +21,9 @@ from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.model import GROUP
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, RunReport
+from cinderbank.runs.state import RunReport, RunState
 from cinderbank.runs.steps import Records
 
 log = logging.getLogger(__name__)
@@ -66,22 +66,22 @@ class RunLedger:
         status = raw.get("status") or {}
         return _TrackedRecords(
             records,
-            enter=lambda memory: self._enter(key, project, memory, is_drill=bool(raw["spec"].get("drill"))),
+            enter=lambda state: self._enter(key, project, state, is_drill=bool(raw["spec"].get("drill"))),
             leave=lambda: self._leave(key),
             hand_over=lambda volume_id: self._hand_over(project, volume_id),
             stored_steps={each.get("step") for each in status.get("intents") or ()},
             had_cleaned_up=has_cleaned_up(raw),
         )
 
-    def _enter(self, key: Key, project: ProjectKey, memory: Memory, *, is_drill: bool) -> None:
+    def _enter(self, key: Key, project: ProjectKey, state: RunState, *, is_drill: bool) -> None:
         if key.uid in self._entered:
             return
         data = {
             "object": f"{key.kind} {key.namespace}/{key.name}",
             "cluster": self.cluster_uid,
             CLUSTER_BANK_KEY: project.cluster_bank,
-            "project": memory.project or "",
-            **_names_in_cloud(key.uid, memory, is_drill=is_drill),
+            "project": state.project or "",
+            **_names_in_cloud(key.uid, state, is_drill=is_drill),
         }
         metadata = {"name": f"run-{key.uid}", "labels": {RUN_LABEL: key.uid}}
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
@@ -113,29 +113,29 @@ class _TrackedRecords:
     """Implements `Records`. The entry and the tag of the hand-over precede the intent, and so precede the effect."""
 
     records: Records
-    enter: Callable[[Memory], None]
+    enter: Callable[[RunState], None]
     leave: Callable[[], None]
     hand_over: Callable[[VolumeId], None]
     stored_steps: set[str]
     had_cleaned_up: bool
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
-        if _uses_cloud(memory):
-            self.enter(memory)
-        if volume_id := _volume_to_hand_over(memory):
+    def remember(self, state: RunState, report: RunReport) -> None:
+        if _uses_cloud(state):
+            self.enter(state)
+        if volume_id := _volume_to_hand_over(state):
             try:
                 self.hand_over(volume_id)
             except CinderbankError as error:  # the status is not written, so it cannot show this
                 self.event(error.reason, error.message, warning=True)
                 raise
-        self.records.remember(memory, report)
+        self.records.remember(state, report)
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
-        if _uses_cloud(memory):
-            self.enter(memory)  # an earlier release may have begun the run
-        elif memory.is_final and not self.stored_steps.isdisjoint(intents.MADE_IN_CLOUD):
+    def publish(self, state: RunState, report: RunReport) -> None:
+        if _uses_cloud(state):
+            self.enter(state)  # an earlier release may have begun the run
+        elif state.is_final and not self.stored_steps.isdisjoint(intents.MADE_IN_CLOUD):
             self.leave()  # it has just cleaned up
-        self.records.publish(memory, report)
+        self.records.publish(state, report)
 
     def add_finalizer(self) -> None:
         self.records.add_finalizer()
@@ -157,38 +157,38 @@ def has_cleaned_up(raw: Raw) -> bool:
     return bool((status.get("outcome") or {}).get("final"))
 
 
-def _uses_cloud(memory: Memory) -> bool:
-    return not intents.has_cleaned_up(memory) and any(each.step in intents.MADE_IN_CLOUD for each in memory.intents)
+def _uses_cloud(state: RunState) -> bool:
+    return not intents.has_cleaned_up(state) and any(each.step in intents.MADE_IN_CLOUD for each in state.intents)
 
 
-def _may_have_persistent_volume(memory: Memory) -> bool:
-    return intents.find(memory, intents.PERSISTENT_VOLUME) is not None
+def _may_have_persistent_volume(state: RunState) -> bool:
+    return intents.find(state, intents.PERSISTENT_VOLUME) is not None
 
 
-def _volume_to_hand_over(memory: Memory) -> VolumeId | None:
+def _volume_to_hand_over(state: RunState) -> VolumeId | None:
     """Return the volume of a restore that is about to create its PersistentVolume."""
-    if not isinstance(memory, RestoreMemory) or memory.outcome is not None:
+    if not isinstance(state, RestoreState) or state.outcome is not None:
         return None
-    if _may_have_persistent_volume(memory) and not intents.made_something(memory, intents.PERSISTENT_VOLUME):
-        return memory.created_volume_id
+    if _may_have_persistent_volume(state) and not intents.made_something(state, intents.PERSISTENT_VOLUME):
+        return state.created_volume_id
     return None
 
 
-def _names_in_cloud(uid: str, memory: Memory, *, is_drill: bool) -> dict[str, str]:
+def _names_in_cloud(uid: str, state: RunState, *, is_drill: bool) -> dict[str, str]:
     """Return how `OrphanCleaner` finds the run's resources: their tag, the name of its volume, and those of its images."""
-    if not isinstance(memory, RestoreMemory):
-        backup_id = memory.backup_id or BackupId("")
+    if not isinstance(state, RestoreState):
+        backup_id = state.backup_id or BackupId("")
         tag = f"{intents.BACKUP_TAG}={backup_id}"
         return {"tag": tag, "volume": intents.volume_name(backup_id), "images": intents.image_name(backup_id)}
     image = intents.restore_image_name(uid)
     if is_drill:
         images = f"{image} {intents.drill_image_name(uid)}"
         return {"tag": f"{intents.RESTORE_TAG}={uid}", "volume": intents.drill_volume_name(uid), "images": images}
-    if memory.is_final:
+    if state.is_final:
         # Only the snapshot of a delta restore remains. The volume is the team's.
         return {"tag": "", "volume": "", "images": image, "snapshot": intents.delta_snapshot_name(uid)}
-    if memory.standby is not None or _may_have_persistent_volume(memory):
+    if state.standby is not None or _may_have_persistent_volume(state):
         # A standby's volume may be the only copy of the data, and an earlier release hands a volume over without the tag.
         return {"tag": "", "volume": "", "images": image}
-    tag_name = CREATED_EMPTY if memory.is_empty else intents.RESTORE_TAG
+    tag_name = CREATED_EMPTY if state.is_empty else intents.RESTORE_TAG
     return {"tag": f"{tag_name}={uid}", "volume": "", "images": image}

@@ -4,12 +4,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.runs.state import Memory, RunReport
+from cinderbank.runs.state import RunReport, RunState
 from cinderbank.runs.steps import IMAGE_IN_USE, Records
 
 
-def is_image_in_use(memory: Memory) -> bool:
-    return memory.last_error is not None and memory.last_error.reason == IMAGE_IN_USE
+def is_image_in_use(state: RunState) -> bool:
+    return state.last_error is not None and state.last_error.reason == IMAGE_IN_USE
 
 
 @dataclass
@@ -20,13 +20,13 @@ class ImageLeavingRecords:
     restore: VolumeRestore
     leave_image: Callable[[], None]
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
-        self._leave_if_final(memory, report)
-        self.records.remember(memory, report)
+    def remember(self, state: RunState, report: RunReport) -> None:
+        self._leave_if_final(state, report)
+        self.records.remember(state, report)
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
-        self._leave_if_final(memory, report)
-        self.records.publish(memory, report)
+    def publish(self, state: RunState, report: RunReport) -> None:
+        self._leave_if_final(state, report)
+        self.records.publish(state, report)
 
     def add_finalizer(self) -> None:
         self.records.add_finalizer()
@@ -41,6 +41,6 @@ class ImageLeavingRecords:
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self.records.event(reason, message, warning=warning)
 
-    def _leave_if_final(self, memory: Memory, report: RunReport) -> None:
-        if memory.is_final and any(each.kind == "image" for each in report.temporaries):
+    def _leave_if_final(self, state: RunState, report: RunReport) -> None:
+        if state.is_final and any(each.kind == "image" for each in report.temporaries):
             self.leave_image()

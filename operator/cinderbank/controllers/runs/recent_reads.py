@@ -16,7 +16,7 @@ from cinderbank.cache import RecentValues
 from cinderbank.kube.event_order import EventOrder
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import KubeRecords
-from cinderbank.runs.state import Memory
+from cinderbank.runs.state import RunState
 
 MAX_AGE_SECONDS = 15.0
 """Also the longest delay until a running Job is sent the S3 keys of a changed Secret."""
@@ -34,9 +34,9 @@ class _Opening:
 
 @dataclass(frozen=True, slots=True)
 class _Unwritten:
-    memory: Memory
+    state: RunState
     stored_status: Raw | None
-    """The status that `memory` is to replace."""
+    """The status that `state` is to replace."""
 
 
 class RecentReads:
@@ -84,22 +84,22 @@ class RecentReads:
         self._kept.add(key)
         self._advanced.add(key)
 
-    def carrier(self, key: Key) -> Callable[[Memory], None] | None:
+    def carrier(self, key: Key) -> Callable[[RunState], None] | None:
         """Return `ReconcileContext.carry_over` for the records that were named to `follow`, or None if the result of
         this reconciliation must be written."""
         records = self._records.find(key)
         if records is None or key not in self._advanced:
             return None
 
-        def carry_over(memory: Memory) -> None:
-            self._unwritten[key] = _Unwritten(memory, records.latest.get("status"))
+        def carry_over(state: RunState) -> None:
+            self._unwritten[key] = _Unwritten(state, records.latest.get("status"))
 
         return carry_over
 
-    def take_unwritten(self, key: Key, raw: Raw) -> Memory | None:
+    def take_unwritten(self, key: Key, raw: Raw) -> RunState | None:
         """Return the state that was carried over, once. None if somebody else has written a status since."""
         found = self._unwritten.pop(key, None)
-        return found.memory if found is not None and found.stored_status == raw.get("status") else None
+        return found.state if found is not None and found.stored_status == raw.get("status") else None
 
     def expire(self, key: Key) -> None:
         """Record that an object on which the run depends has changed. Any thread may call this."""

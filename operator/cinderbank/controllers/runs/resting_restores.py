@@ -66,6 +66,6 @@ class RestingRestores:
             volume = KubePvcs(self._api, key.namespace, None).find_persistent_volume(rest.pvc.persistent_volume)
         except CinderbankError:
             return False  # the complete reconciliation reports it
-        if volume is None or volume.deleting or volume.claim_uid:
+        if volume is None or volume.deleting or volume.pvc_uid:
             return False
-        return volume.restore_uid == key.uid and volume.names_claim(key.namespace, rest.pvc.name)
+        return volume.restore_uid == key.uid and volume.names_pvc(key.namespace, rest.pvc.name)

@@ -32,10 +32,10 @@ from cinderbank.ports.bank import Bank
 from cinderbank.restore.pvc.rollback import MAX_PVC_POLL_SECONDS, WAITING_FOR_PVC
 from cinderbank.restore.pvc_state import UndoSource
 from cinderbank.restore.reconcile import RESTORE
-from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, RollbackContext
+from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreRequest, RestoreState, RollbackContext
 from cinderbank.runs import intents
 from cinderbank.runs.reconcile import ReconcileResult, RunKind
-from cinderbank.runs.state import Memory, Phase, Record, required
+from cinderbank.runs.state import Phase, Record, RunState, required
 from cinderbank.runs.steps import ReconcileContext, Records
 
 log = logging.getLogger(__name__)
@@ -69,14 +69,14 @@ class RestoreReconciler(RunReconciler):
         super().forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        if VolumeRestore(raw).status.swap is not None and self.resting.still_rests(key, identity_of(raw)):
+        if VolumeRestore(raw).status.rollback is not None and self.resting.still_rests(key, identity_of(raw)):
             return MAX_PVC_POLL_SECONDS
         self.resting.begin_reconciliation(key)
         if has_ranges_as_objects(raw):
             lost = LostRangesStatus.read(raw["status"]["lost"], "status.lost").dump()
             patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
             raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
-        self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
+        self._context.pvc_restores.see(key, raw)  # the watch may not have brought its last status yet
         return super().reconcile(key, raw)
 
     def _take_step(
@@ -84,14 +84,14 @@ class RestoreReconciler(RunReconciler):
     ) -> ReconcileResult:
         result = super()._take_step(key, kind, record, run_context, bank_name)
         may_rest = _only_waits_for_pvc(result) and cast(RestoreContext, run_context).are_pvcs_watched
-        if may_rest and not self.resting.rest(key, record.identity, required(result.memory.claim)):
+        if may_rest and not self.resting.rest(key, record.identity, required(result.state.pvc)):
             return replace(result, requeue_after_seconds=0.0)
         return result
 
     def _open_context(
-        self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
+        self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, state: RunState
     ) -> ReconcileContext:
-        base = cast(RestoreContext, super()._open_context(key, raw, spec, bank_name, records, memory))
+        base = cast(RestoreContext, super()._open_context(key, raw, spec, bank_name, records, state))
         seen_at = self._seen_at.setdefault(key.uid, {})
         cloud, bank = self._clients.get(key)
         if bank and (pvc := populated_pvc(key, VolumeRestore(raw))):
@@ -110,17 +110,17 @@ class RestoreReconciler(RunReconciler):
         pvc = spec.target.persistent_volume_claim
         if pvc is None:
             return RestoreContext
-        peers = partial(self._context.claim_restores.peers, key.namespace, pvc.name, pvc.set.name if pvc.set else "")
+        peers = partial(self._context.pvc_restores.peers, key.namespace, pvc.name, pvc.set.name if pvc.set else "")
         return partial(RollbackContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
 
     def _find_undone(self, namespace: str, name: str) -> UndoSource | None:
         restore = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
-        if restore.status.outcome is None or restore.status.swap is None:
+        if restore.status.outcome is None or restore.status.rollback is None:
             return None
-        return UndoSource(name, restore.metadata.uid, restore.status.swap.old_volume)
+        return UndoSource(name, restore.metadata.uid, restore.status.rollback.old_volume)
 
-    def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> NamedBackup:
-        resolved = memory.resolved
+    def named(self, namespace: str, spec: VolumeRestoreSpec, state: RestoreState) -> NamedBackup:
+        resolved = state.resolved
         if resolved is not None:  # stays valid, whatever happens to the object that named it
             return NamedBackup(resolved.backup_id, resolved.bank_name, resolved.site)
         source = spec.source
@@ -163,8 +163,8 @@ class RestoreReconciler(RunReconciler):
 
 
 def _only_waits_for_pvc(result: ReconcileResult) -> bool:
-    memory = result.memory
-    if memory.failures or intents.has_delta_snapshot(memory) or result.requeue_after_seconds != MAX_PVC_POLL_SECONDS:
+    state = result.state
+    if state.failures or intents.has_delta_snapshot(state) or result.requeue_after_seconds != MAX_PVC_POLL_SECONDS:
         return False
     return any(each.reason == WAITING_FOR_PVC for each in result.report.conditions)
 

@@ -8,7 +8,7 @@ from cinderbank.errors import BrokenInvariant, Conflict, Permanent
 from cinderbank.kube.objects import VOLUME_BACKUP, Key
 from cinderbank.runs.reconcile import ReconcileResult
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import Memory
+from cinderbank.runs.state import RunState
 
 log = logging.getLogger(f"{__package__}.reconciler")  # users may filter their logs by this name
 
@@ -23,16 +23,16 @@ class ResultReporter:
     def forget(self, key: Key) -> None:
         self._processed_bytes.pop(key.uid, None)
 
-    def report(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
+    def report(self, key: Key, before: RunState, result: ReconcileResult, started_at: float) -> None:
         seconds = time.monotonic() - started_at
         error = result.error
         outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"
-        self._context.metrics.ticks.labels(key.kind, outcome).inc()
-        self._context.metrics.tick_seconds.labels(key.kind).observe(seconds)
+        self._context.metrics.reconciliations.labels(key.kind, outcome).inc()
+        self._context.metrics.reconciliation_seconds.labels(key.kind).observe(seconds)
         if error is not None and not isinstance(error, Conflict):
             self._context.metrics.error(error.reason)
         self._count_bytes(key, result)
-        after = result.memory
+        after = result.state
         if before.completed_at is None and after.completed_at is not None:
             self._processed_bytes.pop(key.uid, None)
             if after.outcome is not None:
@@ -53,9 +53,9 @@ class ResultReporter:
             self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(delta)
 
 
-def _log_result(before: Memory, result: ReconcileResult, seconds: float) -> None:
+def _log_result(before: RunState, result: ReconcileResult, seconds: float) -> None:
     fields = {
-        "backupID": result.memory.backup_id or "",
+        "backupID": result.state.backup_id or "",
         "step": result.step,
         "phase": result.report.phase.value,
         "seconds": f"{seconds:.3f}",

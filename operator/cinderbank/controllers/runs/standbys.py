@@ -34,9 +34,9 @@ from cinderbank.kube.standby_backups import recovery_points, standbys_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import (
     UNAVAILABLE,
-    StandbyMemory,
     StandbyMode,
     StandbyOffer,
+    StandbyUseState,
     WrittenBackup,
     source_name,
 )
@@ -68,7 +68,7 @@ class KubeStandbys:
             if self.mode is not StandbyMode.UPDATE or entry.update == self.key.name
         ]
 
-    def offer(self, use: StandbyMemory) -> StandbyOffer | None:
+    def offer(self, use: StandbyUseState) -> StandbyOffer | None:
         standby = VolumeStandby(self.context.api.get(object_path(VOLUME_STANDBY, self.key.namespace, use.name)))
         return next((self._offer(standby, each) for each in standby.status.volumes if each.source == use.source), None)
 
@@ -111,7 +111,7 @@ def _why_irreplaceable(
 
     def is_intact(backup_id: BackupId) -> bool:
         with suppress(Permanent):
-            return (found.site, backup_id) not in damaged() and bank.find_chunks(found.site, backup_id).is_whole
+            return (found.site, backup_id) not in damaged() and bank.find_chunks(found.site, backup_id).is_intact
         return False
 
     for each in entries:

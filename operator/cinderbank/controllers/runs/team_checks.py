@@ -25,14 +25,14 @@ def with_team_checks(kind: RunKind[Any], cloud: NamespaceCloud) -> RunKind[Any]:
 
     def observe(seen: BackupObserved | RestoreObserved, context: ReconcileContext) -> BackupObserved | RestoreObserved:
         seen = kind.observe(seen, context)
-        if not (seen.is_ending or seen.memory.source or seen.memory.claim):
+        if not (seen.is_ending or seen.state.source or seen.state.pvc):
             if isinstance(seen, RestoreObserved):
                 _check_restore(seen, context, cloud)
             else:
                 _check_backup(seen, cloud)
         if isinstance(seen, BackupObserved) and seen.source is not None and _may_lack_pvc(seen):
             # After a refused snapshot, repeat the very check that has refused it, which also reads the PersistentVolume.
-            is_proven = not seen.memory.failures and cloud.volumes.was_found_bound(seen.source.id)
+            is_proven = not seen.state.failures and cloud.volumes.was_found_bound(seen.source.id)
             if not is_proven:
                 cloud.volumes.require_bound(seen.source.id)
         if isinstance(seen, RestoreObserved) and _may_be_given_away(seen):
@@ -45,29 +45,29 @@ def with_team_checks(kind: RunKind[Any], cloud: NamespaceCloud) -> RunKind[Any]:
 def _may_lack_pvc(seen: BackupObserved) -> bool:
     """Return True if a backup begins without naming a PVC, or its snapshot was refused: a rollback may have retained
     the volume while it waited. The namespace still sees such a volume, so the snapshot would be requested for ever."""
-    memory = seen.memory
-    if seen.is_ending or seen.snapshots or memory.snapshot_taken_at is not None:
+    state = seen.state
+    if seen.is_ending or seen.snapshots or state.snapshot_taken_at is not None:
         return False
-    if memory.source is None:
-        return seen.request.claim_name is None
-    return memory.failures > 0
+    if state.source is None:
+        return seen.request.pvc_name is None
+    return state.failures > 0
 
 
 def _may_be_given_away(seen: RestoreObserved) -> bool:
     """Return True if the restore is about to delete its volume, but somebody else has deleted its PersistentVolume.
     An administrator does that to give the volume to another team, whose own PersistentVolume may be gone by now."""
-    memory = seen.memory
+    state = seen.state
     request = seen.request
-    is_completed = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
+    is_completed = state.outcome is not None and state.outcome.phase is Phase.COMPLETED
     if not (is_completed and seen.identity.deleting and request.on_delete is OnDelete.DELETE):
         return False
-    if request.claim is None or seen.persistent_volume is not None:
+    if request.pvc is None or seen.persistent_volume is not None:
         return False
-    return intents.find(memory, DeletePersistentVolume.intent) is None
+    return intents.find(state, DeletePersistentVolume.intent) is None
 
 
 def _without_restored_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    volume_id = seen.memory.created_volume_id
+    volume_id = seen.state.created_volume_id
     others = [each for each in seen.volumes if each.id != volume_id]
     # With the reclaim policy Delete, the CSI driver has deleted the PersistentVolume and begun to delete the volume.
     if any(each.id == volume_id and each.status != "deleting" for each in seen.volumes):
@@ -97,7 +97,7 @@ def _check_restore(seen: RestoreObserved, context: ReconcileContext, cloud: Name
         raise not_allowed_error("spec.target.name, metadata and bootable", "remove them")
     if request.standby is StandbyMode.UPDATE:
         return  # it only writes a volume that its VolumeStandby has created
-    if request.claim is None and not request.drill:
+    if request.pvc is None and not request.drill:
         if request.dry_run:
             return  # clients look up a backup in this way
         raise not_allowed_error("a restore without a PVC", "set spec.target.persistentVolumeClaim (--pvc)")

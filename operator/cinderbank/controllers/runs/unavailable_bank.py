@@ -7,8 +7,8 @@ from typing import NoReturn
 from cinderbank.backup.freeze_hooks import holds_freeze
 from cinderbank.errors import CinderbankError
 from cinderbank.restore.handover import is_data_transferred
-from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.state import Memory
+from cinderbank.restore.steps import RestoreState
+from cinderbank.runs.state import RunState
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,8 +24,8 @@ class UnavailableBank:
         return refuse
 
 
-def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
+def works_without_bank(state: RunState, *, is_ending: bool) -> bool:
     """Return True for a run that is ending or has an application to thaw, or a restore that has read all its data."""
-    if is_ending or holds_freeze(memory):
+    if is_ending or holds_freeze(state):
         return True
-    return isinstance(memory, RestoreMemory) and (is_data_transferred(memory) or bool(memory.is_empty))
+    return isinstance(state, RestoreState) and (is_data_transferred(state) or bool(state.is_empty))

@@ -20,7 +20,7 @@ from cinderbank.restore.encryption import encrypted_placement
 from cinderbank.restore.placement import PlacementOptions, PlacementRequest, VolumePlacement, choose_placement
 from cinderbank.restore.pvc.checks import placement_for_cluster
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT
-from cinderbank.restore.steps import ClusterFacts, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import ClusterFacts, RestoreObserved, RestoreRequest, RestoreState
 from cinderbank.runs.pvc.interface import pvc_from_tags
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 from cinderbank.runs.quota_steps import quota_too_small_error
@@ -113,7 +113,7 @@ class _VolumePlacer:
             identity = RunIdentity(key.namespace, key.name, key.uid, 0)
             request = RestoreRequest(backup_id=backup.backup_id, volume_name="")
             restore = RestoreObserved(
-                identity=identity, request=request, memory=RestoreMemory(), now=self._o.now, offered=self._offered
+                identity=identity, request=request, state=RestoreState(), now=self._o.now, offered=self._offered
             )
             placement = placement_for_cluster(replace(restore, around=cluster), placement)
         if cause := self._no_transport(placement.availability_zone, is_encrypted):

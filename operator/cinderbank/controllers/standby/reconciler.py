@@ -16,7 +16,7 @@ from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.standby.bank_scan import BankScanner, check_volume_limit
 from cinderbank.controllers.standby.placement import with_placements
 from cinderbank.controllers.standby.restores import StandbyRestores
-from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, OutcomeUnknown, Retryable, needs_human
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, OutcomeUnknown, Retryable, requires_user
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.client import KubeApi, create_object, is_torn_down
 from cinderbank.kube.inventory import ProjectKey
@@ -91,7 +91,7 @@ class StandbyReconciler:
                 spec = copy_with(spec, mappings=cloud.with_default_mappings(spec.mappings))
             o = self._observe(key, spec, before, cloud, is_deleting=standby.is_deleting)
         except CinderbankError as error:
-            is_lasting = needs_human(error.reason, retryable=isinstance(error, Retryable))
+            is_lasting = requires_user(error.reason, retryable=isinstance(error, Retryable))
             # Volumes that are to stay anyway do not keep the object waiting for credentials that may never return.
             may_leave_volumes = is_lasting and spec.deletion_policy == "Retain"
             if standby.is_deleting and (not before.volumes or may_leave_volumes):

@@ -106,7 +106,7 @@ class KubePvcs:
         if self._refusal is not None:
             raise Forbidden(self._refusal, reason="ClaimsNotAllowed")
 
-    def find_claim(self, name: str) -> PvcFacts | None:
+    def find_pvc(self, name: str) -> PvcFacts | None:
         found = self._api.get(pvc_path(self._namespace, name))
         return None if found is None else pvc_facts(found)
 
@@ -115,7 +115,7 @@ class KubePvcs:
             found = self._api.get(persistent_volume_path(name))
         return None if found is None else persistent_volume_facts(found)
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
+    def find_pvc_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
         for pvc in self._pvcs_with(volume_id):
             volume = self.find_persistent_volume(pvc.volume_name)
             if volume is not None and has_volume(pvc, volume, volume_id):
@@ -135,7 +135,7 @@ class KubePvcs:
     def _pvcs_with(self, volume_id: VolumeId) -> Iterator[PvcFacts]:
         """Yield the PVCs that have the volume now. Read the one that last had it first, and list all only for more."""
         name = self._handles.pvc_names.find((self._namespace, volume_id))
-        last = self.find_claim(name) if name else None
+        last = self.find_pvc(name) if name else None
         if last is not None and self._handle_of(last) == volume_id:
             yield last
         # The list is read to its end, so that it serves the other backups of the namespace too.
@@ -190,7 +190,7 @@ class KubePvcs:
             body = persistent_volume_body(wanted, self._namespace)
             return _uid(self._api.create(persistent_volume_path(), body))
 
-    def create_claim(self, wanted: NewPvc) -> str:
+    def create_pvc(self, wanted: NewPvc) -> str:
         return _uid(self._api.create(pvc_path(self._namespace), pvc_body(wanted)))
 
     def pvc_refusal(self, wanted: NewPvc) -> str:
@@ -200,11 +200,11 @@ class KubePvcs:
         with _explain_forbidden("PersistentVolumes"):
             self._api.delete(persistent_volume_path(name), uid)
 
-    def delete_claim(self, name: str, uid: str, version: str = "") -> None:
+    def delete_pvc(self, name: str, uid: str, version: str = "") -> None:
         self._api.delete(pvc_path(self._namespace, name), uid, version or None)
 
-    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
-        paths = [pvc_path(self._namespace, claim.name)] if claim else []
+    def check_replacing(self, pvc: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        paths = [pvc_path(self._namespace, pvc.name)] if pvc else []
         paths += [persistent_volume_path(volume.name)] if volume and volume.driver == CSI_DRIVER else []
         for path in paths:
             with _explain_rollback_forbidden(), suppress(SourceGone):
@@ -212,9 +212,9 @@ class KubePvcs:
 
     def check_rollback(self, wanted: NewPvc, old: PvcFacts | None, pods: Sequence[PodFacts]) -> RollbackChecks:
         api, namespace, body = self._api, self._namespace, pvc_body(wanted)
-        identity = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
+        identity = {"metadata": {"namespace": namespace, "name": wanted.pvc.name, "uid": ""}}
         with _explain_rollback_forbidden():
-            templates = rollback_checks.find_pvc_templates(api, namespace, wanted.claim.name)
+            templates = rollback_checks.find_pvc_templates(api, namespace, wanted.pvc.name)
             refusal = rollback_checks.creation_refusal(api, body, pvc_facts(body | identity), old)
             return RollbackChecks(
                 refusal=refusal or (rollback_checks.deletion_refusal(api, old, pods) if old else ""),
@@ -222,11 +222,11 @@ class KubePvcs:
                 is_guarded=rollback_checks.is_guarded(api, namespace, body),
             )
 
-    def pods_using(self, claim: str) -> Sequence[PodFacts]:
+    def pods_using(self, pvc: str) -> Sequence[PodFacts]:
         try:
             with _explain_rollback_forbidden():
                 listed = self._api.list_all(f"{namespace_path(self._namespace)}/pods")
-                return [_pod_facts(each) for each in listed if _is_scheduled_with_pvc(each, claim)]
+                return [_pod_facts(each) for each in listed if _is_scheduled_with_pvc(each, pvc)]
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
 
@@ -241,18 +241,16 @@ class KubePvcs:
         with _explain_rollback_forbidden():
             self._api.merge_patch(path, {"status": {"conditions": [condition]}})
 
-    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
-        finalizers = [each for each in claim.finalizers if each != ROLLBACK_FINALIZER] + [ROLLBACK_FINALIZER] * is_held
-        patch = {"metadata": {"resourceVersion": claim.version, "finalizers": finalizers}}
+    def hold_pvc(self, pvc: PvcFacts, *, is_held: bool) -> None:
+        finalizers = [each for each in pvc.finalizers if each != ROLLBACK_FINALIZER] + [ROLLBACK_FINALIZER] * is_held
+        patch = {"metadata": {"resourceVersion": pvc.version, "finalizers": finalizers}}
         with _explain_rollback_forbidden():
-            self._api.merge_patch(pvc_path(self._namespace, claim.name), patch)
+            self._api.merge_patch(pvc_path(self._namespace, pvc.name), patch)
 
-    def disown_claim(self, claim: PvcFacts) -> None:
-        path = pvc_path(self._namespace, claim.name)
+    def disown_pvc(self, pvc: PvcFacts) -> None:
+        path = pvc_path(self._namespace, pvc.name)
         if found := self._api.get(path):
-            patch = {
-                "metadata": {"resourceVersion": claim.version, "managedFields": _disowned_fields(found["metadata"])}
-            }
+            patch = {"metadata": {"resourceVersion": pvc.version, "managedFields": _disowned_fields(found["metadata"])}}
             with _explain_rollback_forbidden():
                 self._api.merge_patch(path, patch)
 
@@ -271,7 +269,7 @@ class KubePvcs:
         self._patch_volume(volume, {"claimRef": {"uid": restore_uid}, "persistentVolumeReclaimPolicy": "Retain"})
 
     def _patch_volume(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
-        if volume.claim_namespace != self._namespace:
+        if volume.pvc_namespace != self._namespace:
             raise BrokenInvariant(f"PersistentVolume {volume.name} does not belong to this namespace")
         patch = {"metadata": {"resourceVersion": volume.version, **metadata}, "spec": spec}
         with _explain_rollback_forbidden():
@@ -361,9 +359,9 @@ def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
         phase=(found.get("status") or {}).get("phase") or "Pending",
         driver=csi.get("driver") or "",
         volume_handle=str(csi.get("volumeHandle") or "").lower(),
-        claim_namespace=claim_ref.get("namespace") or "",
-        claim_name=claim_ref.get("name") or "",
-        claim_uid=claim_ref.get("uid") or "",
+        pvc_namespace=claim_ref.get("namespace") or "",
+        pvc_name=claim_ref.get("name") or "",
+        pvc_uid=claim_ref.get("uid") or "",
         fs_type=csi.get("fsType") or "",
         restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
         deleting="deletionTimestamp" in metadata,
@@ -403,7 +401,7 @@ def quantity_bytes(text: str) -> int:
 
 
 def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[str, Any]:
-    pvc = wanted.claim
+    pvc = wanted.pvc
     csi: dict[str, Any] = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
     if wanted.grows:
         csi["volumeAttributes"] = {RESIZE_REQUIRED: "true"}
@@ -438,7 +436,7 @@ def zone_affinity(zone: str) -> dict[str, Any]:
 
 
 def pvc_body(wanted: NewPvc) -> dict[str, Any]:
-    pvc = wanted.claim
+    pvc = wanted.pvc
     given = pvc.metadata or PvcMetadata()
     # Filter the labels and annotations: they come from a status, which others can write.
     kept = portable_metadata(given.labels, given.annotations, in_place=bool(wanted.fields)) or PvcMetadata()

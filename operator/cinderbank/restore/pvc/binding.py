@@ -24,7 +24,7 @@ from cinderbank.restore.pvc.checks import new_persistent_volume, with_storage_cl
 from cinderbank.restore.pvc.file_system import records_file_system
 from cinderbank.restore.pvc.recorded import recorded_policy, recorded_pvc, recorded_request
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.restore.steps import CREATING_STATUSES, PvcRequest, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import CREATING_STATUSES, PvcRequest, RestoreObserved, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.pvc.creator import MANAGED_BY, Creator, CreatorKind, infer_creator
@@ -53,31 +53,33 @@ class CreatePersistentVolume(Effect):
     durable = True
     wanted: NewPersistentVolume
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        uid = context.claims.create_persistent_volume(self.wanted)
-        return intents.record_id(memory, self.intent, uid)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        uid = context.pvcs.create_persistent_volume(self.wanted)
+        return intents.record_id(state, self.intent, uid)
 
 
 @dataclass(frozen=True, slots=True)
-class CreateClaim(Effect):
+class CreatePvc(Effect):
+    logged_as = "CreateClaim"
     intent = intents.PVC
     durable = True
     wanted: NewPvc
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.record_id(memory, self.intent, context.claims.create_claim(self.wanted))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        return intents.record_id(state, self.intent, context.pvcs.create_pvc(self.wanted))
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteClaim(Delete):
+class DeletePvc(Delete):
     """Delete the PVC by its UID, so that a newer PVC with the same name stays."""
 
+    logged_as = "DeleteClaim"
     intent = "delete-claim"
     kind = "persistentvolumeclaim"
     name: str = ""
 
     def delete(self, context: ReconcileContext) -> None:
-        context.claims.delete_claim(self.name, self.resource_id)
+        context.pvcs.delete_pvc(self.name, self.resource_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,63 +92,63 @@ class DeletePersistentVolume(Delete):
     name: str = ""
 
     def delete(self, context: ReconcileContext) -> None:
-        context.claims.delete_persistent_volume(self.name, self.resource_id)
+        context.pvcs.delete_persistent_volume(self.name, self.resource_id)
 
 
 def with_pvc(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    if seen.request.claim is None:
+    if seen.request.pvc is None:
         return seen
-    target, pvcs, name = seen.request.claim, context.claims, seen.new_volume_name
+    target, pvcs, name = seen.request.pvc, context.pvcs, seen.new_volume_name
     pv = pvcs.find_persistent_volume(name) if name else None
     old = pvcs.find_persistent_volume(target.old_volume) if is_object_name(target.old_volume) else None
-    if old is not None and not old.names_claim(seen.identity.namespace, target.name):
+    if old is not None and not old.names_pvc(seen.identity.namespace, target.name):
         old = None  # anybody can write any name into spec
-    return replace(seen, claim=pvcs.find_claim(target.name), persistent_volume=pv, old_volume=old)
+    return replace(seen, pvc=pvcs.find_pvc(target.name), persistent_volume=pv, old_volume=old)
 
 
 def with_pods(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the Pods that use the PVC. Read the PVC afterwards: if it is still the old one, none of them has the new."""
-    return replace(seen, pods=context.claims.pods_using(required(seen.request.claim).name))
+    return replace(seen, pods=context.pvcs.pods_using(required(seen.request.pvc).name))
 
 
 def with_planned_class(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the StorageClass that the PVC will have. The PVC and the backup must have been observed."""
-    target = seen.request.claim
+    target = seen.request.pvc
     return seen if target is None else with_storage_class(seen, context, _build_pvc_plan(seen, target).storage_class)
 
 
 def proposed_pvc(seen: RestoreObserved) -> PvcVolume:
     """Return the properties that `plan_pvc` would choose, without its checks."""
-    return _build_pvc_plan(seen, required(seen.request.claim))
+    return _build_pvc_plan(seen, required(seen.request.pvc))
 
 
 def with_pvc_refusal(seen: RestoreObserved, context: ReconcileContext, gib: int) -> RestoreObserved:
     """For a dry run, add why Kubernetes would refuse the PVC if it were created now."""
-    if not seen.request.dry_run or seen.claim is not None:
+    if not seen.request.dry_run or seen.pvc is not None:
         return seen
-    refusal = context.claims.pvc_refusal(NewPvc(proposed_pvc(seen), gib, seen.identity.uid))
+    refusal = context.pvcs.pvc_refusal(NewPvc(proposed_pvc(seen), gib, seen.identity.uid))
     return replace(seen, around=replace(seen.around, pvc_refusal=refusal))
 
 
 def with_pvc_to_bind(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Once the new volume exists, add the PVC and the PersistentVolume to the observation. Until there is a
     PersistentVolume, also add the StorageClass and whether the volume's zone has nodes."""
-    if seen.request.claim is None:
+    if seen.request.pvc is None:
         return seen
     if all(v.status in CREATING_STATUSES for v in seen.volumes):
         # A ClusterBackupBank hides a volume whose PersistentVolume has been given to another team.
-        return with_pvc(seen, context) if intents.find(seen.memory, intents.PERSISTENT_VOLUME) else seen
+        return with_pvc(seen, context) if intents.find(seen.state, intents.PERSISTENT_VOLUME) else seen
     seen = with_pvc(seen, context)
     if seen.persistent_volume is not None:
         return seen
-    zone, plan = seen.volumes[0].availability_zone, seen.memory.claim
+    zone, plan = seen.volumes[0].availability_zone, seen.state.pvc
     seen = with_storage_class(seen, context, plan.storage_class if plan else "")
-    return replace(seen, has_nodes_in_zone=bool(zone) and context.claims.has_nodes_in(zone))
+    return replace(seen, has_nodes_in_zone=bool(zone) and context.pvcs.has_nodes_in(zone))
 
 
 def _own_objects(o: RestoreObserved) -> tuple[PvcFacts | None, PersistentVolumeFacts | None]:
     """Return the PVC and the PersistentVolume, each if this restore created it. A rollback's new PVC is the user's."""
-    pvc, pv = o.claim if o.request.mode is PvcMode.CREATE else None, o.persistent_volume
+    pvc, pv = o.pvc if o.request.mode is PvcMode.CREATE else None, o.persistent_volume
     return (
         pvc if pvc is not None and pvc.restore_uid == o.identity.uid else None,
         pv if pv is not None and pv.restore_uid == o.identity.uid else None,
@@ -154,22 +156,22 @@ def _own_objects(o: RestoreObserved) -> tuple[PvcFacts | None, PersistentVolumeF
 
 
 def pvc_temporaries(seen: RestoreObserved) -> tuple[TempResource, ...]:
-    kinds = zip((DeleteClaim.kind, DeletePersistentVolume.kind), _own_objects(seen), strict=True)
+    kinds = zip((DeletePvc.kind, DeletePersistentVolume.kind), _own_objects(seen), strict=True)
     return tuple(TempResource(kind, found.uid, found.name) for kind, found in kinds if found is not None)
 
 
 def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
     """Choose the PVC's properties: from the spec, else the existing PVC, else the backed-up one. Return None if no PVC
     is requested. Back off while the existing PVC is being deleted, and raise if it cannot get the volume."""
-    target = o.request.claim
+    target = o.request.pvc
     if target is None:
         return None
     plan = _build_pvc_plan(o, target)
     if o.persistent_volume is not None:
         raise pv_taken_error(plan.persistent_volume)
-    if o.claim is not None:
+    if o.pvc is not None:
         is_created = target.mode is PvcMode.CREATE
-        error = _existing_pvc_error(o.claim, plan, size_gib) if is_created else _mismatch_error(o.claim, plan, size_gib)
+        error = _existing_pvc_error(o.pvc, plan, size_gib) if is_created else _mismatch_error(o.pvc, plan, size_gib)
         if isinstance(error, Conflict):
             return BackOff(error)
         if error is not None:
@@ -179,7 +181,7 @@ def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
 
 def _build_pvc_plan(o: RestoreObserved, target: PvcRequest) -> PvcVolume:
     recorded = recorded_pvc(o)
-    base = o.claim or recorded or PvcVolume(target.name, "")
+    base = o.pvc or recorded or PvcVolume(target.name, "")
     fs_type = target.fs_type
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
@@ -187,7 +189,7 @@ def _build_pvc_plan(o: RestoreObserved, target: PvcRequest) -> PvcVolume:
             fs_type = allowed_file_system(o.old_volume.fs_type)
         fs_type = o.file_system or fs_type
     volume_mode = target.volume_mode or base.volume_mode
-    mapped = base.storage_class if o.claim else target.storage_classes.get(base.storage_class, base.storage_class)
+    mapped = base.storage_class if o.pvc else target.storage_classes.get(base.storage_class, base.storage_class)
     creator = _original_creator(o, recorded)
     return PvcVolume(
         name=target.name,
@@ -222,8 +224,8 @@ def _planned_metadata(
     o: RestoreObserved, target: PvcRequest, recorded: PvcVolume | None, creator: Creator | None
 ) -> PvcMetadata | None:
     """Return the new PVC's labels and annotations. Under another name or namespace, those of its owner are omitted."""
-    if target.mode is PvcMode.REPLACE and o.claim is not None:
-        return portable_metadata(o.claim.labels, o.claim.annotations, in_place=True)
+    if target.mode is PvcMode.REPLACE and o.pvc is not None:
+        return portable_metadata(o.pvc.labels, o.pvc.annotations, in_place=True)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
     if lineage.source_pvc(o.found.tags, {}) == (o.identity.namespace, target.name):
@@ -238,11 +240,11 @@ def _planned_metadata(
 
 def pvc_warnings(o: RestoreObserved, plan: PvcVolume | None) -> Iterator[RunWarning]:
     """Yield warnings about defaults, a refusal of the PVC, and labels or annotations that are lost."""
-    target, found = o.request.claim, o.found
+    target, found = o.request.pvc, o.found
     if target is None or found is None or plan is None:
         return
     recorded = pvc_from_tags(found.tags)
-    is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.claim is None
+    is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.pvc is None
     defaults = []
     if is_mounted and not plan.fs_type and not records_file_system(found.tags):
         defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
@@ -260,11 +262,11 @@ def pvc_warnings(o: RestoreObserved, plan: PvcVolume | None) -> Iterator[RunWarn
         yield RunWarning("ClaimRefused", f"{message}. Raise the quota or satisfy the admission rule")
     if target.mode is PvcMode.RESERVE:
         missing = []  # the PVC comes from its manifest
-    elif target.mode is PvcMode.REPLACE and o.claim is not None:
+    elif target.mode is PvcMode.REPLACE and o.pvc is not None:
         missing = list(_describe_missing_metadata(plan.metadata, plan.metadata, None)) if plan.metadata else []
     elif recorded is not None and recorded.metadata is not None and plan.metadata is not None:
-        missing = list(_describe_missing_metadata(recorded.metadata, plan.metadata, o.claim))
-    elif o.claim is None and (recorded is not None or had_pvc):
+        missing = list(_describe_missing_metadata(recorded.metadata, plan.metadata, o.pvc))
+    elif o.pvc is None and (recorded is not None or had_pvc):
         missing = ["labels, because the backup has none"]
     else:
         missing = []
@@ -287,10 +289,10 @@ def _describe_missing_metadata(old: PvcMetadata, planned: PvcMetadata, existing:
 
 def next_step_for_pvc(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the next step to bind the finished volume to its PVC. None if it is bound, or no PVC was requested."""
-    target, plan = o.request.claim, o.memory.claim
+    target, plan = o.request.pvc, o.state.pvc
     if target is None or plan is None:
         return None
-    pvc, pv = o.claim, o.persistent_volume
+    pvc, pv = o.pvc, o.persistent_volume
     problem = None if pvc is None else _existing_pvc_error(pvc, plan, volume.size_gib)
     if isinstance(problem, Conflict):
         return BackOff(problem)
@@ -301,7 +303,7 @@ def next_step_for_pvc(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     if pvc is None:
         gone = ResourceFailed(f"PersistentVolumeClaim {plan.name} disappeared", reason="ClaimLost")
         first = wait_before_retry(o, intents.PVC, gone)
-        return first or CreateClaim(NewPvc(plan, volume.size_gib, o.identity.uid))
+        return first or CreatePvc(NewPvc(plan, volume.size_gib, o.identity.uid))
     if pvc.phase == "Bound" and is_bound(pvc, pv):
         return None
     message = f"PersistentVolumeClaim {pvc.name} is {pvc.phase}; waiting for Kubernetes to bind it to {pv.name}"
@@ -311,7 +313,7 @@ def next_step_for_pvc(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
 
 def next_step_for_pv(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the step that creates the PersistentVolume, or None if it exists. Raise ResourceFailed if it changed."""
-    plan = required(o.memory.claim)
+    plan = required(o.state.pvc)
     if o.persistent_volume is None:
         gone = ResourceFailed(f"PersistentVolume {plan.persistent_volume} disappeared", reason="PersistentVolumeGone")
         first = wait_before_retry(o, intents.PERSISTENT_VOLUME, gone)
@@ -321,14 +323,14 @@ def next_step_for_pv(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     return None
 
 
-def pvc_mismatches(claim: PvcFacts, plan: PvcVolume, size_gib: int) -> list[str]:
+def pvc_mismatches(pvc: PvcFacts, plan: PvcVolume, size_gib: int) -> list[str]:
     """Return the reasons why Kubernetes would not bind the PVC even to a volume that is reserved for it."""
     problems = []
-    if claim.volume_mode != plan.volume_mode:
-        problems.append(f"volumeMode {str(claim.volume_mode)!r} is not {str(plan.volume_mode)!r}")
-    if extra := sorted(set(claim.access_modes) - set(plan.access_modes)):
+    if pvc.volume_mode != plan.volume_mode:
+        problems.append(f"volumeMode {str(pvc.volume_mode)!r} is not {str(plan.volume_mode)!r}")
+    if extra := sorted(set(pvc.access_modes) - set(plan.access_modes)):
         problems.append(f"the restore does not provide its accessModes {', '.join(extra)}")
-    if claim.requested_bytes > size_gib * GIB:
+    if pvc.requested_bytes > size_gib * GIB:
         problems.append(f"it requests more than {size_gib} GiB (see spec.target.sizeGiB)")
     return problems
 
@@ -364,7 +366,7 @@ def _existing_pvc_error(pvc: PvcFacts, plan: PvcVolume, size_gib: int) -> Cinder
 def _pv_error(
     o: RestoreObserved, found: PersistentVolumeFacts, plan: PvcVolume, volume: VolumeFacts
 ) -> ResourceFailed | None:
-    reserved = found.names_claim(o.identity.namespace, plan.name)
+    reserved = found.names_pvc(o.identity.namespace, plan.name)
     if found.restore_uid != o.identity.uid or found.volume_handle != volume.id or not reserved:
         return pv_taken_error(found.name)
     if found.deleting or found.phase in ("Released", "Failed"):
@@ -383,24 +385,24 @@ def pv_taken_error(name: str) -> ResourceFailed:
     )
 
 
-def with_pvc_intents(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
+def with_pvc_intents(o: RestoreObserved, state: RestoreState) -> RestoreState:
     pvc, pv = _own_objects(o)
-    memory = intents.record_listing(memory, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
-    return intents.record_listing(memory, intents.PVC, [] if pvc is None else [pvc.uid])
+    state = intents.record_listing(state, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
+    return intents.record_listing(state, intents.PVC, [] if pvc is None else [pvc.uid])
 
 
 def clean_up_pvc(o: RestoreObserved) -> Step | None:
     """Return the next step to delete the PVC and PersistentVolume that this restore created, or None."""
     pvc, pv = _own_objects(o)
     if pvc is not None:
-        return _delete_or_wait(o, DeleteClaim(pvc.uid, name=pvc.name), pvc.deleting, "once no Pod uses it")
+        return _delete_or_wait(o, DeletePvc(pvc.uid, name=pvc.name), pvc.deleting, "once no Pod uses it")
     if pv is not None:
         delete = DeletePersistentVolume(pv.uid, name=pv.name)
         return _delete_or_wait(o, delete, pv.deleting, "once its PVC is deleted")
     return None
 
 
-def _delete_or_wait(o: RestoreObserved, step: DeleteClaim | DeletePersistentVolume, deleting: bool, when: str) -> Step:
+def _delete_or_wait(o: RestoreObserved, step: DeletePvc | DeletePersistentVolume, deleting: bool, when: str) -> Step:
     if not deleting:
         return throttle_delete(o, step)
     age = age_seconds(o, step.intent)
@@ -409,11 +411,11 @@ def _delete_or_wait(o: RestoreObserved, step: DeleteClaim | DeletePersistentVolu
 
 def wait_if_volume_held(o: RestoreObserved) -> Wait | None:
     """Return a wait that blocks the volume's deletion while a rollback retains it, or someone else's PVC has it."""
-    target, pvc, pv = o.request.claim, o.claim, o.persistent_volume
+    target, pvc, pv = o.request.pvc, o.pvc, o.persistent_volume
     if target is None or pv is None:
         return None
     our_pvc, our_volume = _own_objects(o)
-    if our_volume is None and pv.volume_handle != o.memory.created_volume_id:
+    if our_volume is None and pv.volume_handle != o.state.created_volume_id:
         return None
     if pv.kept_by:
         message = (
@@ -423,7 +425,7 @@ def wait_if_volume_held(o: RestoreObserved) -> Wait | None:
         )
         return Wait(HELD_POLL_SECONDS, HELD, message)
     cause = ""
-    if pv.claim_name and not pv.names_claim(o.identity.namespace, target.name):
+    if pv.pvc_name and not pv.names_pvc(o.identity.namespace, target.name):
         # The name of a PVC in another namespace must not be shown.
         cause = f"a PVC other than {target.name} has, or had, PersistentVolume {pv.name}"
     elif pvc is not None and our_pvc is None and _binds_to(pvc, pv):
@@ -441,14 +443,14 @@ def wait_if_volume_held(o: RestoreObserved) -> Wait | None:
 def _binds_to(pvc: PvcFacts, pv: PersistentVolumeFacts) -> bool:
     """Return True if the PVC is or will be bound to the volume. Moving a volume by hand clears `claimRef.uid`."""
     if not pvc.volume_name:
-        return pv.claim_uid in ("", pvc.uid)
+        return pv.pvc_uid in ("", pvc.uid)
     return pvc.volume_name == pv.name
 
 
 def volume_name(o: RestoreObserved, source: VolumeFacts) -> str:
     """Return the name of the new volume. For a PVC the default is the name of the PersistentVolume, as with the CSI
     driver, which would adopt an existing volume with a name that it is about to create."""
-    if o.request.volume_name or o.request.claim is None:
+    if o.request.volume_name or o.request.pvc is None:
         return o.request.volume_name or source.name
     return persistent_volume_name(o.identity.uid)
 
@@ -457,12 +459,12 @@ def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str
     """Return the backed-up volume's metadata with lineage marks and, for a PVC, the CSI driver's updated keys."""
     kept = restorable_metadata(source.metadata) | lineage.restored_volume_metadata(source.id, source.metadata, o.now)
     kept[lineage.RESTORED_FROM_BACKUP] = o.backup_id
-    return kept if o.request.claim is None else kept | csi_metadata(o)
+    return kept if o.request.pvc is None else kept | csi_metadata(o)
 
 
 def csi_metadata(o: RestoreObserved) -> dict[str, str]:
     return {
         lineage.CSI_PVC_NAMESPACE: o.identity.namespace,
-        lineage.CSI_PVC_NAME: required(o.request.claim).name,
+        lineage.CSI_PVC_NAME: required(o.request.pvc).name,
         lineage.CSI_PERSISTENT_VOLUME: persistent_volume_name(o.identity.uid),
     }

@@ -28,7 +28,7 @@ _CHOSEN_BY_USER = (PlacementReason.REQUESTED, PlacementReason.MAPPED)
 def with_storage_class(seen: RestoreObserved, context: ReconcileContext, name: str) -> RestoreObserved:
     """Add the StorageClass. An installation need not have the permission to read it."""
     try:
-        cluster = replace(seen.around, storage_class=context.claims.find_class(name) if name else None)
+        cluster = replace(seen.around, storage_class=context.pvcs.find_class(name) if name else None)
     except Forbidden:
         cluster = replace(seen.around, is_class_hidden=True)
     return replace(seen, around=cluster)
@@ -36,18 +36,18 @@ def with_storage_class(seen: RestoreObserved, context: ReconcileContext, name: s
 
 def with_node_zones(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the zones that have nodes, and the zone of the PVC's selected node, unless zones do not matter."""
-    pvcs, zones = context.claims, seen.offered and seen.offered.availability_zones
+    pvcs, zones = context.pvcs, seen.offered and seen.offered.availability_zones
     if not zones or not pvcs.zones_matter():
         return seen
     with_node = frozenset(filter(pvcs.has_nodes_in, zones))
-    node = seen.claim.selected_node if seen.claim and not seen.claim.volume_name else ""
+    node = seen.pvc.selected_node if seen.pvc and not seen.pvc.volume_name else ""
     chosen = next((zone for zone in sorted(with_node) if node and pvcs.is_node_in(node, zone)), "")
     return replace(seen, around=replace(seen.around, node_zones=with_node, selected_zone=chosen))
 
 
-def placement_for_pvc(o: RestoreObserved, placement: VolumePlacement, claim: PvcVolume) -> VolumePlacement:
+def placement_for_pvc(o: RestoreObserved, placement: VolumePlacement, pvc: PvcVolume) -> VolumePlacement:
     placement = placement_for_cluster(o, placement)
-    found = (*_access_mode_warnings(o, placement, claim), *_storage_class_warnings(o, claim))
+    found = (*_access_mode_warnings(o, placement, pvc), *_storage_class_warnings(o, pvc))
     return replace(placement, warnings=(*placement.warnings, *found))
 
 
@@ -67,7 +67,7 @@ def _with_type_of_class(o: RestoreObserved, placement: VolumePlacement) -> Volum
     class_ = o.around.storage_class
     if placement.volume_type_why is not PlacementReason.DEFAULT or not class_ or not _find_type(o, class_.volume_type):
         return placement
-    placement = replace(placement, volume_type=class_.volume_type, volume_type_why=PlacementReason.CLAIM)
+    placement = replace(placement, volume_type=class_.volume_type, volume_type_why=PlacementReason.PVC)
     if o.found is None or not o.found.volume_type:
         return placement
     message = (
@@ -99,7 +99,7 @@ def _with_usable_zone(o: RestoreObserved, placement: VolumePlacement) -> VolumeP
     best = next(each for each in preferred if each and each in usable)
     if best == zone:
         return placement
-    placement = replace(placement, availability_zone=best, availability_zone_why=PlacementReason.CLAIM)
+    placement = replace(placement, availability_zone=best, availability_zone_why=PlacementReason.PVC)
     old = o.found.availability_zone if o.found else ""
     if not old or old in usable:
         return placement
@@ -157,7 +157,7 @@ def _driver_options(o: RestoreObserved, pvc: PvcVolume) -> DriverOptions:
         return o.old_volume.options
     if o.around.storage_class is None:
         return DriverOptions()
-    annotations = (o.claim or pvc.metadata or PvcMetadata()).annotations
+    annotations = (o.pvc or pvc.metadata or PvcMetadata()).annotations
     options = o.around.storage_class.options
     return expand_secret_templates(options, pvc.persistent_volume, o.identity.namespace, pvc.name, annotations)
 
@@ -165,7 +165,7 @@ def _driver_options(o: RestoreObserved, pvc: PvcVolume) -> DriverOptions:
 def _reclaim_policy(o: RestoreObserved, wanted: PvcVolume) -> ReclaimPolicy:
     if wanted.reclaim_policy in (ReclaimPolicy.DELETE, ReclaimPolicy.RETAIN):
         return wanted.reclaim_policy
-    requested = required(o.request.claim).reclaim_policy
+    requested = required(o.request.pvc).reclaim_policy
     if requested is not ReclaimPolicy.INHERIT:
         return requested
     if o.old_volume is not None:
@@ -179,16 +179,16 @@ def _may_grow(pvc: PvcVolume) -> bool:
     return pvc.volume_mode is VolumeMode.FILESYSTEM and pvc.fs_type != "ext2"
 
 
-def new_persistent_volume(o: RestoreObserved, claim: PvcVolume, volume: VolumeFacts) -> NewPersistentVolume:
-    source = o.memory.resolved
+def new_persistent_volume(o: RestoreObserved, pvc: PvcVolume, volume: VolumeFacts) -> NewPersistentVolume:
+    source = o.state.resolved
     return NewPersistentVolume(
-        claim=claim,
+        pvc=pvc,
         volume_id=volume.id,
         size_gib=volume.size_gib,
-        reclaim_policy=_reclaim_policy(o, claim),
+        reclaim_policy=_reclaim_policy(o, pvc),
         restore_uid=o.identity.uid,
         zone=volume.availability_zone if o.has_nodes_in_zone else "",
-        options=_driver_options(o, claim),
-        grows=_may_grow(claim),
+        options=_driver_options(o, pvc),
+        grows=_may_grow(pvc),
         backup=f"{source.site} {source.backup_id} {source.snapshot_at.isoformat(timespec='seconds')}" if source else "",
     )

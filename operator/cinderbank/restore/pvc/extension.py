@@ -19,7 +19,7 @@ from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.restore.pvc.checks import new_persistent_volume
 from cinderbank.restore.pvc.rollback_steps import Advance, Change, ReserveAgain
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreObserved, RestoreState
 from cinderbank.runs.pvc.interface import PersistentVolumeFacts, Pvcs
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.state import required
@@ -36,13 +36,13 @@ class ExtendReservedVolume(Effect):
     volume_id: VolumeId
     size_gib: int
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
             context.cinder.extend_volume(self.volume_id, self.size_gib)
         except CinderbankError as error:
             message = f"volume {self.volume_id} cannot be extended to {self.size_gib} GiB: {error.message}"
             raise Unavailable(message, reason=NOT_EXTENDED, request_id=error.request_id) from error
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class DeleteSmallerVolume(Change):
 
 
 def _is_closed(o: RestoreObserved) -> bool:
-    return required(o.memory.swap).capacity_gib == 0
+    return required(o.state.rollback).capacity_gib == 0
 
 
 def is_between_persistent_volumes(o: RestoreObserved) -> bool:
@@ -71,9 +71,9 @@ def needs_extension(o: RestoreObserved) -> bool:
 
 def next_step_for_extension(o: RestoreObserved, volume: VolumeFacts | None) -> Step | None:
     """Return the next step until the PersistentVolume is large enough, and the status has its size. Then None."""
-    state = required(o.memory.swap)
+    state = required(o.state.rollback)
     pv = o.persistent_volume
-    if pv is not None and pv.claim_uid:
+    if pv is not None and pv.pvc_uid:
         return None  # Kubernetes is binding a PVC, so the volume is the user's
     if not needs_extension(o):
         # The status of version 0.6.0 lacks the capacity.
@@ -81,7 +81,7 @@ def next_step_for_extension(o: RestoreObserved, volume: VolumeFacts | None) -> S
         return None if state.capacity_gib == gib else Advance(replace(state, capacity_gib=gib))
     if not _is_closed(o):
         # An administrator may have changed the reclaim policy, which the next PersistentVolume must keep.
-        kept = replace(required(o.memory.claim), reclaim_policy=required(pv).reclaim_policy)
+        kept = replace(required(o.state.pvc), reclaim_policy=required(pv).reclaim_policy)
         return Advance(replace(state, capacity_gib=0), kept)
     return _extend_in_cinder(o, volume) or _renew_persistent_volume(o, required(volume))
 
@@ -102,9 +102,9 @@ def _extend_in_cinder(o: RestoreObserved, volume: VolumeFacts | None) -> Step | 
 def _renew_persistent_volume(o: RestoreObserved, volume: VolumeFacts) -> Step:
     pv = o.persistent_volume
     if pv is None:
-        return ReserveAgain(new_persistent_volume(o, required(o.memory.claim), volume))
+        return ReserveAgain(new_persistent_volume(o, required(o.state.pvc), volume))
     if pv.size_gib >= volume.size_gib and not pv.deleting:
-        return Advance(replace(required(o.memory.swap), capacity_gib=pv.size_gib))
+        return Advance(replace(required(o.state.rollback), capacity_gib=pv.size_gib))
     # A PVC that was admitted while there is no PersistentVolume would get an empty volume.
     if pv.deleting or 0 <= _seconds_since_change(o) < GUARD_DELAY_SECONDS:
         return Wait(1.0, EXTENDING, f"PersistentVolume {pv.name} is being replaced by a larger one")
@@ -112,5 +112,5 @@ def _renew_persistent_volume(o: RestoreObserved, volume: VolumeFacts) -> Step:
 
 
 def _seconds_since_change(o: RestoreObserved) -> float:
-    state = required(o.memory.swap)
+    state = required(o.state.rollback)
     return (o.now - (state.changed_at or state.at)).total_seconds()

@@ -49,15 +49,15 @@ def with_file_system(seen: RestoreObserved, context: ReconcileContext, plan: Pvc
 
 def require_no_formatting(o: RestoreObserved, plan: PvcVolume) -> None:
     """Raise InvalidSpec if data that may be raw would get the mode Filesystem, unless the spec names that mode."""
-    is_chosen = required(o.request.claim).volume_mode is not None
+    is_chosen = required(o.request.pvc).volume_mode is not None
     if plan.volume_mode is VolumeMode.BLOCK or is_chosen:
         return
     cause = _why_data_may_be_raw(o)
     if not cause:
         return
-    to_block = "Delete the PVC, and set" if o.claim else "Set"
+    to_block = "Delete the PVC, and set" if o.pvc else "Set"
     raise InvalidSpec(
-        f'PersistentVolumeClaim "{plan.name}" {"has" if o.claim else "would get"} the volumeMode Filesystem, but {cause}:'
+        f'PersistentVolumeClaim "{plan.name}" {"has" if o.pvc else "would get"} the volumeMode Filesystem, but {cause}:'
         f" the first mount could format the restored volume. {to_block} spec.target.persistentVolumeClaim.volumeMode to"
         " Block (--set target.persistentVolumeClaim.volumeMode=Block). If the volume has a file system, set it to"
         " Filesystem instead",

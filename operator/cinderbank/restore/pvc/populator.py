@@ -78,7 +78,7 @@ class PopulatorRestore:
 @dataclass(frozen=True, slots=True)
 class PopulatorObserved:
     now: datetime
-    claim: PopulatorPvc
+    pvc: PopulatorPvc
     filler: PopulatorRestore | None = None
     asked: str | None = None
     """Digest of the restore spec that the policy requests; None if there is no policy."""
@@ -108,9 +108,9 @@ class PopulatorDecision:
 
 def decide(o: PopulatorObserved) -> PopulatorDecision:
     restore = o.filler
-    if not o.claim.waits:
+    if not o.pvc.waits:
         return (
-            _decide_bound_or_deleted(o.claim, restore)
+            _decide_bound_or_deleted(o.pvc, restore)
             if restore is not None and restore.is_ours
             else PopulatorDecision(None)
         )
@@ -141,7 +141,7 @@ def _decide_bound_or_deleted(pvc: PopulatorPvc, restore: PopulatorRestore) -> Po
 
 
 def _wait_for_prerequisites(o: PopulatorObserved) -> PopulatorDecision | None:
-    pvc, provisioning = o.claim, o.provisioning
+    pvc, provisioning = o.pvc, o.provisioning
     if pvc.other_namespace:
         message = (
             f'spec.dataSourceRef.namespace is "{pvc.other_namespace}", but only a policy in the same namespace can'
@@ -176,7 +176,7 @@ def _decide_after_failure(
     if restore.outcome == Phase.CANCELED:
         return PopulatorDecision(WATCHED_SECONDS, _problem_events(restore, f"The restore is retried {retry_when}"))
     if o.asked is None:
-        return PopulatorDecision(WATCHED_SECONDS, (*_problem_events(restore), _no_policy_event(o.claim)))
+        return PopulatorDecision(WATCHED_SECONDS, (*_problem_events(restore), _no_policy_event(o.pvc)))
     next_at = ended_at + timedelta(seconds=RETRY_BACKOFF.seconds(restore.attempt))
     events = _problem_events(restore, f"The restore is retried at {format_time(next_at)}, or {retry_when}")
     if o.now < next_at:

@@ -20,16 +20,16 @@ def recorded_request(o: RestoreObserved) -> str:
     recorded_bytes = request_bytes(recorded.request)
     if o.request.size_gib not in (None, size_gib(recorded_bytes)):
         return ""
-    if o.claim is None:
+    if o.pvc is None:
         return recorded.request
     # A rollback keeps the request, which its manifest has now. A move brings along what was enlarged at its source.
     is_moved = lineage.MOVED_TO_TAG in required(o.found).tags
-    return recorded.request if is_moved and recorded_bytes > o.claim.requested_bytes else ""
+    return recorded.request if is_moved and recorded_bytes > o.pvc.requested_bytes else ""
 
 
 def recorded_policy(o: RestoreObserved) -> ReclaimPolicy | None:
     """Return the reclaim policy for Inherit. None leaves it to the replaced volume or the StorageClass."""
-    target = required(o.request.claim)
+    target = required(o.request.pvc)
     if o.found is None or target.reclaim_policy is not ReclaimPolicy.INHERIT:
         return None
     source = lineage.source_pvc(o.found.tags, o.found.volume_metadata)

@@ -28,7 +28,7 @@ def check_no_rival(o: RestoreObserved) -> BackOff | None:
 def _find_rival(o: RestoreObserved) -> PeerRestore | None:
     own = next((it for it in o.peers if it.uid == o.identity.uid), None)
     for it in o.peers:
-        if it is own or it.claim != required(o.request.claim).name or it.is_final or it.outcome == Phase.COMPLETED:
+        if it is own or it.pvc != required(o.request.pvc).name or it.is_final or it.outcome == Phase.COMPLETED:
             continue
         is_first = it.stage is not None or own is None or (it.created, it.name) < (own.created, own.name)
         if is_first and {it.mode, o.request.mode} != {PvcMode.CREATE}:
@@ -38,16 +38,16 @@ def _find_rival(o: RestoreObserved) -> PeerRestore | None:
 
 def _rival_message(rival: PeerRestore) -> str:
     return (
-        f'VolumeRestore {rival.name} already restores into the PVC "{rival.claim}". Wait for it, or cancel it with'
+        f'VolumeRestore {rival.name} already restores into the PVC "{rival.pvc}". Wait for it, or cancel it with'
         f" `cinderbank cancel restore/{rival.name}` in this namespace"
     )
 
 
 def check_old_volume(o: RestoreObserved) -> None:
     """In the mode Replace, raise InvalidSpec unless the PVC has the spec's `oldVolume` and that can be retained."""
-    target, pvc, old = required(o.request.claim), o.claim, o.old_volume
+    target, pvc, old = required(o.request.pvc), o.pvc, o.old_volume
     current = pvc.volume_name if pvc else ""
-    if o.request.mode is not PvcMode.REPLACE or (current and current == o.new_volume_name and o.memory.claim):
+    if o.request.mode is not PvcMode.REPLACE or (current and current == o.new_volume_name and o.state.pvc):
         return
     what = f'PersistentVolumeClaim "{target.name}"'
     if current != target.old_volume:
@@ -76,12 +76,12 @@ def check_old_volume(o: RestoreObserved) -> None:
 def rollback_warnings(o: RestoreObserved) -> Iterator[RunWarning]:
     if o.request.dry_run and (rival := _find_rival(o)) and not rival.outcome:
         yield RunWarning("ClaimTaken", _rival_message(rival))
-    if o.request.mode is PvcMode.RESERVE and o.claim and o.claim.volume_name:
-        yield RunWarning("ClaimHasOtherVolume", other_volume_message(o.claim))
-    if o.request.mode is PvcMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
+    if o.request.mode is PvcMode.RESERVE and o.pvc and o.pvc.volume_name:
+        yield RunWarning("ClaimHasOtherVolume", other_volume_message(o.pvc))
+    if o.request.mode is PvcMode.REPLACE and o.pvc and o.pvc.names_volume and not o.pvc.restore_uid:
         yield RunWarning(
             "ClaimNamesVolume",
-            f'the PVC "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the'
+            f'the PVC "{o.pvc.name}" was created with spec.volumeName. Remove that from its manifest first: the'
             " field is immutable, so the manifest could not be applied after the rollback",
         )
     if bare := [each.name for each in o.pods if not each.has_controller]:
@@ -103,8 +103,8 @@ def advance_to_reserved(o: RestoreObserved) -> Advance:
     if old is None:
         pv = o.persistent_volume if o.request.mode is PvcMode.RESERVE else None
         return Advance(RollbackState(RollbackStage.RESERVED, o.now, capacity_gib=pv.size_gib if pv else None))
-    fields = o.claim.fields if o.claim else ""
-    return Advance(RollbackState(RollbackStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
+    fields = o.pvc.fields if o.pvc else ""
+    return Advance(RollbackState(RollbackStage.RESERVED, o.now, old.name, old.volume_handle, pvc_fields=fields))
 
 
 def retain_old_volume(o: RestoreObserved) -> KeepVolume | None:
@@ -114,9 +114,9 @@ def retain_old_volume(o: RestoreObserved) -> KeepVolume | None:
     return KeepVolume(old, uid)
 
 
-def other_volume_message(claim: PvcFacts) -> str:
+def other_volume_message(pvc: PvcFacts) -> str:
     return (
-        f'PersistentVolumeClaim "{claim.name}" has the volume "{claim.volume_name}", which is not the restored one and'
+        f'PersistentVolumeClaim "{pvc.name}" has the volume "{pvc.volume_name}", which is not the restored one and'
         " may be empty. To replace it and keep both volumes, cancel this restore and run `cinderbank rollback --pvc"
-        f" {claim.name}`"
+        f" {pvc.name}`"
     )

@@ -56,11 +56,11 @@ from cinderbank.restore.pvc.rollback_set import (
 )
 from cinderbank.restore.pvc.rollback_steps import (
     Advance,
-    CloseClaim,
+    ClosePvc,
     CloseVolume,
-    HoldClaim,
-    RecreateClaim,
-    ReleaseClaim,
+    HoldPvc,
+    RecreatePvc,
+    ReleasePvc,
     ReopenVolume,
     ReserveAgain,
     UnkeepVolume,
@@ -82,9 +82,9 @@ CHECK_SECONDS = 5.0
 
 def next_step_for_rollback(o: RestoreObserved) -> Step | None:
     """Return the next step of a restore that has reserved its volume. None if it has not, or may be canceled now."""
-    rollback = o.memory.swap
+    rollback = o.state.rollback
     if rollback is None:
-        return advance_to_reserved(o) if o.memory.claim and o.request.undoes is None and was_volume_bound(o) else None
+        return advance_to_reserved(o) if o.state.pvc and o.request.undoes is None and was_volume_bound(o) else None
     if o.request.mode is PvcMode.RESERVE:
         return _wait_for_pvc(o, rollback)
     if rollback.stage is RollbackStage.RESERVED:
@@ -101,7 +101,7 @@ def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
         _require_reserved(o)
     if step := next_step_for_extension(o, _find_new_volume(o)):
         return step
-    name = required(o.memory.claim).name
+    name = required(o.state.pvc).name
     seconds = _pvc_poll_seconds(o, rollback)
     waiting = Wait(seconds, WAITING_FOR_PVC, f'the volume is reserved; a PVC named "{name}" will get it')
     problem = _binding_error(o)
@@ -109,7 +109,7 @@ def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
 
 
 def _pvc_poll_seconds(o: RestoreObserved, rollback: RollbackState) -> float:
-    has_work_left = o.claim is not None or o.memory.failures or intents.has_delta_snapshot(o.memory)
+    has_work_left = o.pvc is not None or o.state.failures or intents.has_delta_snapshot(o.state)
     if o.are_pvcs_watched and not has_work_left:
         return MAX_PVC_POLL_SECONDS
     return min(max((o.now - rollback.at).total_seconds() / 20, 0.5), MAX_PVC_POLL_SECONDS)
@@ -126,7 +126,7 @@ def _step_when_reserved(o: RestoreObserved, rollback: RollbackState) -> Step | N
         raise set_error
     _require_reserved(o)
     _require_usable_volume(o)
-    if o.claim is not None:  # a PVC that was deleted meanwhile is recreated: its old volume is already retained
+    if o.pvc is not None:  # a PVC that was deleted meanwhile is recreated: its old volume is already retained
         check_old_volume(o)
     if mismatch := _mismatch_error(o):
         raise mismatch
@@ -136,11 +136,11 @@ def _step_when_reserved(o: RestoreObserved, rollback: RollbackState) -> Step | N
         return release_transfer_resources(o) or waiting
     if found := _find_obstacle(o) or missing_guard_error(o):
         # The transfer may have taken hours, and a finalizer often goes within minutes.
-        if o.memory.delay is None or o.memory.delay.held_seconds < MAX_BLOCKED_SECONDS:
+        if o.state.delay is None or o.state.delay.held_seconds < MAX_BLOCKED_SECONDS:
             return Wait(CHECK_SECONDS, ROLLBACK_BLOCKED, found.message)
         raise InvalidSpec(f"nothing was replaced, because {found.message}", reason=found.reason)
-    is_old = o.claim is not None and rollback.old_volume and o.claim.volume_name == rollback.old_volume
-    return _advance(o, rollback, RollbackStage.COMMITTED, o.claim if is_old else None)
+    is_old = o.pvc is not None and rollback.old_volume and o.pvc.volume_name == rollback.old_volume
+    return _advance(o, rollback, RollbackStage.COMMITTED, o.pvc if is_old else None)
 
 
 def _step_when_committed(o: RestoreObserved, rollback: RollbackState) -> Step:
@@ -157,7 +157,7 @@ def _step_when_committed(o: RestoreObserved, rollback: RollbackState) -> Step:
     if pvc is not None and not pvc.deleting:
         if found := _mismatch_error(o) or _find_obstacle(o):
             return Wait(CHECK_SECONDS, ROLLBACK_BLOCKED, found.message)
-        return _reopen_volume(o) or (CloseClaim(pvc) if pvc.is_held else HoldClaim(pvc))
+        return _reopen_volume(o) or (ClosePvc(pvc) if pvc.is_held else HoldPvc(pvc))
     return _reopen_volume(o) or _advance(o, rollback, RollbackStage.CLOSED, pvc)
 
 
@@ -172,19 +172,19 @@ def _advance(o: RestoreObserved, rollback: RollbackState, stage: RollbackStage, 
         restarts_pods=rollback.restarts_pods or any(each.has_controller and not each.has_ended for each in o.pods),
     )
     if pvc is not None:
-        rollback = replace(rollback, claim_uid=pvc.uid, claim_fields=pvc.fields)
-    return Advance(rollback, with_metadata_of(pvc, required(o.memory.claim)))
+        rollback = replace(rollback, pvc_uid=pvc.uid, pvc_fields=pvc.fields)
+    return Advance(rollback, with_metadata_of(pvc, required(o.state.pvc)))
 
 
 def _find_obstacle(o: RestoreObserved) -> InvalidSpec | None:
     if was_volume_bound(o):
         return None  # this PVC is not deleted
-    return find_obstacle(o, required(o.memory.claim), required(o.persistent_volume).size_gib)
+    return find_obstacle(o, required(o.state.pvc), required(o.persistent_volume).size_gib)
 
 
 def needs_checks(o: RestoreObserved) -> bool:
     """Return True if the next step may commit the rollback, delete its PVC, or agree to a revert."""
-    rollback = required(o.memory.swap)
+    rollback = required(o.state.rollback)
     if rollback.stage is RollbackStage.RESERVED:
         return wait_for_set(o, rollback) is None
     pvc = old_pvc(o, rollback)
@@ -204,20 +204,22 @@ def _step_when_stopped(o: RestoreObserved, rollback: RollbackState) -> Step:
         return retain_old_volume(o) or _reserve_again(o) or _reopen_volume(o) or remove_pvc(o, rollback, old)
     if has_new_volume(o):
         return _confirm(o, rollback) or _complete(o)
-    if o.claim is not None and o.claim.deleting and o.claim.restore_uid == o.identity.uid:
-        return remove_pvc(o, rollback, o.claim)  # a revert had begun when a Pod was scheduled
+    if o.pvc is not None and o.pvc.deleting and o.pvc.restore_uid == o.identity.uid:
+        return remove_pvc(o, rollback, o.pvc)  # a revert had begun when a Pod was scheduled
     problem = _binding_error(o)
     step = _reserve_again(o) or _reopen_volume(o) or (BackOff(problem) if problem else None)
     if isinstance(step, BackOff) and may_abandon(o) and rollback.decision is RollbackDecision.CONFIRMED:
         # Not after a failed request: without the reserved volume the next PVC would get an empty one.
-        message = f'canceled, because the PVC "{required(o.memory.claim).name}" could not get the new volume{retained_note(o)}'
+        message = (
+            f'canceled, because the PVC "{required(o.state.pvc).name}" could not get the new volume{retained_note(o)}'
+        )
         return Conclude(RunOutcome(Phase.CANCELED, "Canceled", message, o.now))
     if step:
         return step
-    plan = required(o.memory.claim)
-    if o.claim is None and not required(o.persistent_volume).claim_uid:
+    plan = required(o.state.pvc)
+    if o.pvc is None and not required(o.persistent_volume).pvc_uid:
         size_gib = required(o.persistent_volume).size_gib
-        return RecreateClaim(NewPvc(plan, size_gib, o.identity.uid, rollback.claim_fields))
+        return RecreatePvc(NewPvc(plan, size_gib, o.identity.uid, rollback.pvc_fields))
     return Wait(
         stage_poll_seconds(o, rollback),
         "BindingClaim",
@@ -260,14 +262,14 @@ def _require_usable_volume(o: RestoreObserved) -> None:
 
 def _mismatch_error(o: RestoreObserved) -> InvalidSpec | None:
     """Return an error if the PVC no longer fits, as after a resize. Recreated, it would be unbound or empty."""
-    if o.claim is None or was_volume_bound(o):
+    if o.pvc is None or was_volume_bound(o):
         return None
-    plan, gib = required(o.memory.claim), required(o.persistent_volume).size_gib
+    plan, gib = required(o.state.pvc), required(o.persistent_volume).size_gib
     lowers_request = o.request.undoes is not None and plan.request == f"{gib}Gi"
-    recreated = replace(o.claim, requested_bytes=gib * GIB) if lowers_request else o.claim
+    recreated = replace(o.pvc, requested_bytes=gib * GIB) if lowers_request else o.pvc
     if problems := pvc_mismatches(recreated, plan, gib):
         return InvalidSpec(
-            f'nothing was replaced, because PersistentVolumeClaim "{o.claim.name}" does not match the new volume:'
+            f'nothing was replaced, because PersistentVolumeClaim "{o.pvc.name}" does not match the new volume:'
             f" {'; '.join(problems)}. Start a new restore",
             reason="ClaimIncompatible",
         )
@@ -276,7 +278,7 @@ def _mismatch_error(o: RestoreObserved) -> InvalidSpec | None:
 
 def _find_new_volume(o: RestoreObserved) -> VolumeFacts | None:
     """Return the Cinder volume that the PersistentVolume names, if it is usable. A copy may have our tag too."""
-    volume_id = o.persistent_volume.volume_handle if o.persistent_volume else o.memory.created_volume_id
+    volume_id = o.persistent_volume.volume_handle if o.persistent_volume else o.state.created_volume_id
     ours = [each for each in o.volumes if each.id == volume_id]
     found = first_usable([o.kept_volume] if o.kept_volume else ours, UNUSABLE_VOLUME)
     return None if found is None or found.status in UNUSABLE_VOLUME else found
@@ -288,7 +290,7 @@ def _reserve_again(o: RestoreObserved) -> Step | None:
     if was_volume_bound(o) or (volume and pv and not pv.deleting and is_reserved_for_us(o, pv)):
         return None
     if pv is None and volume is not None and o.request.undoes is None:
-        return ReserveAgain(new_persistent_volume(o, required(o.memory.claim), volume))
+        return ReserveAgain(new_persistent_volume(o, required(o.state.pvc), volume))
     return _back_off_for_lost_volume(o)
 
 
@@ -300,14 +302,14 @@ def _back_off_for_lost_volume(o: RestoreObserved) -> BackOff:
 def _reopen_volume(o: RestoreObserved) -> ReopenVolume | None:
     """Return the step that unbinds a released, retained volume from its last PVC, so that the next PVC gets it."""
     volume = o.persistent_volume
-    if volume is None or not volume.kept_by or not volume.claim_uid or volume.phase != "Released":
+    if volume is None or not volume.kept_by or not volume.pvc_uid or volume.phase != "Released":
         return None
-    return None if o.claim and o.claim.uid == volume.claim_uid else ReopenVolume(volume)
+    return None if o.pvc and o.pvc.uid == volume.pvc_uid else ReopenVolume(volume)
 
 
 def _binding_error(o: RestoreObserved) -> CinderbankError | None:
     """Return why Kubernetes does not bind the existing PVC to the reserved volume, or None."""
-    pvc, plan, volume = o.claim, required(o.memory.claim), o.persistent_volume
+    pvc, plan, volume = o.pvc, required(o.state.pvc), o.persistent_volume
     if pvc is None or pvc.deleting or volume is None:
         return None
     if pvc.volume_name not in ("", plan.persistent_volume):
@@ -323,7 +325,7 @@ def _binding_error(o: RestoreObserved) -> CinderbankError | None:
 
 def _complete(o: RestoreObserved) -> Step:
     _require_usable_volume(o)
-    pv, rollback, name = required(o.persistent_volume), required(o.memory.swap), required(o.memory.claim).name
+    pv, rollback, name = required(o.persistent_volume), required(o.state.rollback), required(o.state.pvc).name
     if step := hand_back_pvc(o, rollback):
         return step
     if pv.kept_by and (o.request.undoes is not None or pv.kept_by == o.identity.uid):
@@ -336,7 +338,7 @@ def _complete(o: RestoreObserved) -> Step:
     if o.request.undoes is not None:
         message = f'the PVC "{name}" has its volume {pv.volume_handle} ({pv.name}) again{notes}'
         return Conclude(RunOutcome(Phase.COMPLETED, "Undone", message, o.now))
-    if o.memory.is_empty:
+    if o.state.is_empty:
         message = f'the bank has no backup of the PVC "{name}", so it was given the empty volume {pv.volume_handle}'
         return Conclude(RunOutcome(Phase.COMPLETED, "CreatedEmpty", message, o.now))
     reason = "Replaced" if o.request.mode is PvcMode.REPLACE else "Restored"
@@ -345,20 +347,20 @@ def _complete(o: RestoreObserved) -> Step:
 
 def clean_up_rollback(o: RestoreObserved) -> Step | None:
     """Return the next step to reset the PVC and its old volume to their original state, if they are still bound."""
-    pvc, old = o.claim, o.old_volume
+    pvc, old = o.pvc, o.old_volume
     if step := _close_volume(o):
         return step
     if o.request.mode is not PvcMode.REPLACE or pvc is None:
         return None
-    if pvc.is_held and o.memory.swap is not None and pvc.uid == o.memory.swap.claim_uid:
-        return ReleaseClaim(pvc)
+    if pvc.is_held and o.state.rollback is not None and pvc.uid == o.state.rollback.pvc_uid:
+        return ReleasePvc(pvc)
     is_untouched = old is not None and is_bound(pvc, old) and not pvc.deleting
     return UnkeepVolume(old) if old is not None and is_untouched and old.kept_by == o.identity.uid else None
 
 
 def _close_volume(o: RestoreObserved) -> CloseVolume | None:
     """After an unfinished rollback, make a reopened volume unbindable: a recreated namespace must not get it."""
-    volume, old, rollback = o.persistent_volume, o.old_volume, o.memory.swap
+    volume, old, rollback = o.persistent_volume, o.old_volume, o.state.rollback
     if rollback is None or rollback.stage is RollbackStage.RESERVED:
         return None
     if old is not None and old.is_reopened and old.kept_by == o.identity.uid:
@@ -373,7 +375,7 @@ def must_leave_volume(o: RestoreObserved) -> bool:
     """Return True if a failed restore must not delete its volume: a PVC may have it, or would get an empty one."""
     if was_volume_bound(o) or is_volume_given_away(o):
         return True  # it may have data that no backup has
-    state, outcome = o.memory.swap, o.memory.outcome
+    state, outcome = o.state.rollback, o.state.outcome
     is_half_done = (
         state is not None
         and state.stage.has_reached(RollbackStage.CLOSED)

@@ -2,7 +2,7 @@
 
 from cinderbank.restore.pvc.binding import DeletePersistentVolume
 from cinderbank.restore.pvc.rollback_set import format_few_names, stage_poll_seconds
-from cinderbank.restore.pvc.rollback_steps import DisownClaim, ReleaseClaim, StopPods, WakeStatefulSet
+from cinderbank.restore.pvc.rollback_steps import DisownPvc, ReleasePvc, StopPods, WakeStatefulSet
 from cinderbank.restore.pvc_state import PvcMode, RollbackState
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs import intents
@@ -14,17 +14,17 @@ from cinderbank.runs.transport.device import ATTACHED
 
 def was_volume_bound(o: RestoreObserved) -> bool:
     """Return True once a PVC is, or was, bound to the reserved volume. From then on the volume is the user's."""
-    volume, pvc = o.persistent_volume, o.claim
+    volume, pvc = o.persistent_volume, o.pvc
     if volume is None or o.request.mode is PvcMode.CREATE or not is_reserved_for_us(o, volume):
         return False
-    if pvc is not None and volume.claim_uid == pvc.uid:
-        return o.memory.outcome is not None or (pvc.phase == "Bound" and is_bound(pvc, volume))
-    return bool(volume.claim_uid) and o.request.undoes is None  # a retained volume names its last PVC
+    if pvc is not None and volume.pvc_uid == pvc.uid:
+        return o.state.outcome is not None or (pvc.phase == "Bound" and is_bound(pvc, volume))
+    return bool(volume.pvc_uid) and o.request.undoes is None  # a retained volume names its last PVC
 
 
 def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> bool:
     is_ours = o.request.undoes is not None or volume.restore_uid == o.identity.uid
-    return is_ours and volume.names_claim(o.identity.namespace, required(o.request.claim).name)
+    return is_ours and volume.names_pvc(o.identity.namespace, required(o.request.pvc).name)
 
 
 def is_volume_given_away(o: RestoreObserved) -> bool:
@@ -33,20 +33,20 @@ def is_volume_given_away(o: RestoreObserved) -> bool:
     pv = o.persistent_volume
     if pv is None:
         return _is_used_without_its_pv(o)
-    has_our_volume = pv.restore_uid == o.identity.uid or pv.volume_handle == o.memory.created_volume_id
+    has_our_volume = pv.restore_uid == o.identity.uid or pv.volume_handle == o.state.created_volume_id
     return has_our_volume and not is_reserved_for_us(o, pv)
 
 
 def _is_used_without_its_pv(o: RestoreObserved) -> bool:
     """A PersistentVolume with another name cannot be looked up, but nothing else attaches a finished volume."""
-    had_pv = intents.made_something(o.memory, intents.PERSISTENT_VOLUME)
-    if not had_pv or intents.find(o.memory, DeletePersistentVolume.intent):
+    had_pv = intents.made_something(o.state, intents.PERSISTENT_VOLUME)
+    if not had_pv or intents.find(o.state, DeletePersistentVolume.intent):
         return False  # the attachment is that of a Job, or the last one of the PVC that the clean-up has deleted
-    return any(each.id == o.memory.created_volume_id and each.status in ATTACHED for each in o.volumes)
+    return any(each.id == o.state.created_volume_id and each.status in ATTACHED for each in o.volumes)
 
 
 def old_pvc(o: RestoreObserved, rollback: RollbackState) -> PvcFacts | None:
-    return o.claim if o.claim is not None and o.claim.uid == rollback.claim_uid else None
+    return o.pvc if o.pvc is not None and o.pvc.uid == rollback.pvc_uid else None
 
 
 def has_new_volume(o: RestoreObserved) -> bool:
@@ -54,13 +54,13 @@ def has_new_volume(o: RestoreObserved) -> bool:
     if not was_volume_bound(o):
         return False
     volume = required(o.persistent_volume)
-    return not volume.kept_by or (o.claim is not None and not o.claim.deleting and is_bound(o.claim, volume))
+    return not volume.kept_by or (o.pvc is not None and not o.pvc.deleting and is_bound(o.pvc, volume))
 
 
 def may_abandon(o: RestoreObserved) -> bool:
     """Return True if a rollback that cannot give its PVC a volume may end. Ending lifts the admission guard, so a
     cancel is not enough while the next PVC would get an empty volume."""
-    return o.identity.deleting or (o.request.cancel and o.claim is not None and not o.claim.deleting)
+    return o.identity.deleting or (o.request.cancel and o.pvc is not None and not o.pvc.deleting)
 
 
 def retained_note(o: RestoreObserved) -> str:
@@ -82,7 +82,7 @@ def remove_pvc(o: RestoreObserved, rollback: RollbackState, pvc: PvcFacts) -> St
     if step := stop_pods(o, rollback):
         return step
     if pvc.is_held:
-        return ReleaseClaim(pvc)
+        return ReleasePvc(pvc)
     message = f'the old PVC "{pvc.name}" still has the finalizers {", ".join(pvc.finalizers)}'
     return Wait(stage_poll_seconds(o, rollback), "BindingClaim", message)
 
@@ -91,6 +91,6 @@ def hand_back_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     """Return the next step to hand a bound PVC back to the application's controllers, or None."""
     if rollback.stateful_set:
         return WakeStatefulSet(rollback)
-    if o.claim is not None and o.claim.restore_uid == o.identity.uid and o.claim.is_managed_by_restore:
-        return DisownClaim(o.claim)
+    if o.pvc is not None and o.pvc.restore_uid == o.identity.uid and o.pvc.is_managed_by_restore:
+        return DisownPvc(o.pvc)
     return None

@@ -35,9 +35,9 @@ def with_metadata_of(pvc: PvcFacts | None, plan: PvcVolume) -> PvcVolume:
 
 def with_rollback_checks(o: RestoreObserved, context: ReconcileContext, plan: PvcVolume, gib: int) -> RestoreObserved:
     """Add whether Kubernetes would let us delete and recreate the PVC. The PVC and its Pods must have been observed."""
-    old = o.claim
+    old = o.pvc
     wanted = NewPvc(with_metadata_of(old, plan), gib, o.identity.uid, old.fields if old else "")
-    return replace(o, checks=context.claims.check_rollback(wanted, old, o.pods))
+    return replace(o, checks=context.pvcs.check_rollback(wanted, old, o.pods))
 
 
 def require_no_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> None:
@@ -52,7 +52,7 @@ def require_no_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> N
 def find_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> InvalidSpec | None:
     """Return why the PVC must not be deleted now, or None. `with_rollback_checks` must have been called."""
     checks, what = required(o.checks), f'the PVC "{plan.name}"'
-    if foreign := [each for each in (o.claim.finalizers if o.claim else ()) if each not in _HARMLESS_FINALIZERS]:
+    if foreign := [each for each in (o.pvc.finalizers if o.pvc else ()) if each not in _HARMLESS_FINALIZERS]:
         return InvalidSpec(
             f"{what} has the finalizer {', '.join(foreign)}, so it could stay Terminating while the application is down."
             " Restore again when the controller that owns the finalizer has removed it",
@@ -85,7 +85,7 @@ def missing_guard_error(o: RestoreObserved) -> InvalidSpec | None:
         return None
     return InvalidSpec(
         f"the ValidatingAdmissionPolicy {ROLLBACK_GUARD} does not keep other controllers from creating the PVC"
-        f' "{required(o.memory.claim).name}". Unless you have disabled it on purpose, upgrade the chart with'
+        f' "{required(o.state.pvc).name}". Unless you have disabled it on purpose, upgrade the chart with'
         " replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release",
         reason=REPLACE_FORBIDDEN,
     )

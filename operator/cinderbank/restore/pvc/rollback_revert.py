@@ -26,14 +26,7 @@ from cinderbank.restore.pvc.rollback_binding import (
 )
 from cinderbank.restore.pvc.rollback_checks import MAX_BLOCKED_SECONDS
 from cinderbank.restore.pvc.rollback_set import has_reached, other_members, stage_poll_seconds, wait_for_members
-from cinderbank.restore.pvc.rollback_steps import (
-    Advance,
-    CloseClaim,
-    KeepVolume,
-    RecreateClaim,
-    ReleaseClaim,
-    ReopenVolume,
-)
+from cinderbank.restore.pvc.rollback_steps import Advance, ClosePvc, KeepVolume, RecreatePvc, ReleasePvc, ReopenVolume
 from cinderbank.restore.pvc_state import (
     MAX_CAUSE_CHARACTERS,
     REVERT_DECISIONS,
@@ -58,7 +51,7 @@ def record_decision(o: RestoreObserved, state: RollbackState, decision: Rollback
 
 def should_revert(o: RestoreObserved) -> bool:
     """Return True if a committed rollback is being reverted, or has cause to be. A revert does not need the cloud."""
-    rollback = required(o.memory.swap)
+    rollback = required(o.state.rollback)
     if rollback.stage is RollbackStage.RESERVED or rollback.decision is RollbackDecision.CONFIRMED:
         return False
     return rollback.decision in REVERT_DECISIONS or bool(_revert_cause(o))
@@ -101,12 +94,12 @@ def revert_if_stuck(o: RestoreObserved, rollback: RollbackState, step: Step) -> 
     seconds = MAX_BLOCKED_SECONDS + max((each.grace_seconds for each in o.pods), default=0)
     if (o.now - (rollback.changed_at or rollback.at)).total_seconds() < seconds:
         return step
-    delay = o.memory.delay
+    delay = o.state.delay
     if isinstance(step, Wait) and step.reason != "WaitingForSet":
         cause = step.message
     elif (
         isinstance(step, Effect)
-        and o.memory.failures >= MIN_FAILURES_TO_REVERT
+        and o.state.failures >= MIN_FAILURES_TO_REVERT
         and delay
         and delay.state is DelayState.FAILING
     ):
@@ -117,7 +110,7 @@ def revert_if_stuck(o: RestoreObserved, rollback: RollbackState, step: Step) -> 
 
 
 def _is_too_late_to_revert(o: RestoreObserved, rollback: RollbackState) -> bool:
-    others, own_set = other_members(o), required(o.request.claim).set
+    others, own_set = other_members(o), required(o.request.pvc).set
     if any(map(_is_confirmed, others)):
         return True
     if rollback.stage is RollbackStage.STOPPED and own_set is not None and len(others) + 1 < own_set.size:
@@ -128,16 +121,16 @@ def _is_too_late_to_revert(o: RestoreObserved, rollback: RollbackState) -> bool:
         return True
     if rollback.stage is RollbackStage.COMMITTED or not was_volume_bound(o):
         return False
-    if o.claim is None:
+    if o.pvc is None:
         return has_new_volume(o)
-    return bool(o.pods) or o.claim.restore_uid != o.identity.uid  # the PVC of another creator is never deleted
+    return bool(o.pods) or o.pvc.restore_uid != o.identity.uid  # the PVC of another creator is never deleted
 
 
 def _cannot_rebind_old_volume(o: RestoreObserved, rollback: RollbackState) -> bool:
     """Return True if the old PVC is deleted, and its volume or the admission guard is missing. Without the guard,
     another controller would create the PVC before the old volume is free, and get the new one."""
     old = old_pvc(o, rollback)
-    if not rollback.claim_uid or (old is not None and not old.deleting):
+    if not rollback.pvc_uid or (old is not None and not old.deleting):
         return False
     is_unguarded = o.checks is not None and not (o.checks.is_guarded or o.checks.refusal)
     return is_unguarded or o.old_volume is None or o.old_volume.deleting
@@ -151,20 +144,20 @@ def _is_confirmed(peer: PeerRestore) -> bool:
 
 def _withdraw(o: RestoreObserved, rollback: RollbackState) -> Step:
     """Return the next step to delete the new PVC, if this restore has created one, while retaining its volume."""
-    pvc, volume = o.claim, o.persistent_volume
+    pvc, volume = o.pvc, o.persistent_volume
     if pvc is None or pvc.restore_uid != o.identity.uid:
         return record_decision(o, rollback, RollbackDecision.WITHDRAWN)
     if volume is not None and volume.restore_uid == o.identity.uid and not volume.kept_by:
         return KeepVolume(volume, o.identity.uid)  # otherwise the driver may delete it with the PVC
     if not pvc.deleting:
-        return CloseClaim(pvc)
+        return ClosePvc(pvc)
     # Kubernetes keeps the PVC while a scheduled Pod uses it, so its disappearance proves that none does.
     return Wait(stage_poll_seconds(o, rollback), "BindingClaim", f'the new PVC "{pvc.name}" is being deleted')
 
 
 def _revert(o: RestoreObserved, rollback: RollbackState) -> Step:
     step = _bind_old_volume(o, rollback) if rollback.old_volume else None
-    name = required(o.memory.claim).name
+    name = required(o.state.pvc).name
     if isinstance(step, BackOff) and may_abandon(o):
         state = f'the PVC "{name}" could not get its old volume{retained_note(o)}'
     elif step := step or hand_back_pvc(o, rollback):
@@ -183,9 +176,9 @@ def _revert(o: RestoreObserved, rollback: RollbackState) -> Step:
 
 def _bind_old_volume(o: RestoreObserved, state: RollbackState) -> Step | None:
     """Return the next step to give the PVC its old volume again. None once they are bound."""
-    pvc, volume, name = o.claim, o.old_volume, required(o.memory.claim).name
+    pvc, volume, name = o.pvc, o.old_volume, required(o.state.pvc).name
     if (old := old_pvc(o, state)) and not old.deleting:
-        return ReleaseClaim(old) if old.is_held else None
+        return ReleasePvc(old) if old.is_held else None
     if volume is None or volume.deleting:
         return BackOff(Unavailable(f"the old PersistentVolume {state.old_volume} was deleted", reason="SwapBroken"))
     if old:
@@ -198,10 +191,10 @@ def _bind_old_volume(o: RestoreObserved, state: RollbackState) -> Step | None:
             " Delete that PVC and its Pods, and the operator creates it on its old volume"
         )
         return BackOff(Unavailable(message, reason="ClaimHasOtherVolume"))
-    if volume.claim_uid and volume.phase == "Released":
+    if volume.pvc_uid and volume.phase == "Released":
         return ReopenVolume(volume)
-    if pvc is None and not volume.claim_uid:
-        return RecreateClaim(_pvc_for_old_volume(volume, o, state))
+    if pvc is None and not volume.pvc_uid:
+        return RecreatePvc(_pvc_for_old_volume(volume, o, state))
     return Wait(
         stage_poll_seconds(o, state),
         "BindingClaim",
@@ -211,7 +204,7 @@ def _bind_old_volume(o: RestoreObserved, state: RollbackState) -> Step | None:
 
 def _pvc_for_old_volume(volume: PersistentVolumeFacts, o: RestoreObserved, rollback: RollbackState) -> NewPvc:
     """Return the PVC to recreate, with the old volume's class and modes instead of those requested for the new one."""
-    plan = required(o.memory.claim)
+    plan = required(o.state.pvc)
     pvc = replace(
         plan,
         persistent_volume=volume.name,
@@ -220,4 +213,4 @@ def _pvc_for_old_volume(volume: PersistentVolumeFacts, o: RestoreObserved, rollb
         volume_mode=volume.volume_mode,
         request="",
     )
-    return NewPvc(pvc, volume.size_gib, o.identity.uid, rollback.claim_fields)
+    return NewPvc(pvc, volume.size_gib, o.identity.uid, rollback.pvc_fields)

@@ -18,7 +18,7 @@ def with_peers(seen: RestoreObserved, context: ReconcileContext) -> RestoreObser
 
 
 def other_members(o: RestoreObserved) -> list[PeerRestore]:
-    own = required(o.request.claim).set
+    own = required(o.request.pvc).set
     return [each for each in o.peers if own and each.set and each.set.name == own.name and each.uid != o.identity.uid]
 
 
@@ -28,7 +28,7 @@ def has_reached(peer: PeerRestore, stage: RollbackStage) -> bool:
 
 def fail_with_set(o: RestoreObserved) -> Step | None:
     """Raise if the restore's set can no longer be rolled back, so that its transfer stops early."""
-    is_early = o.request.mode is PvcMode.REPLACE and o.memory.swap is None and not o.request.dry_run
+    is_early = o.request.mode is PvcMode.REPLACE and o.state.rollback is None and not o.request.dry_run
     if is_early and (error := broken_set_error(o)):
         raise error
     return None
@@ -36,7 +36,7 @@ def fail_with_set(o: RestoreObserved) -> Step | None:
 
 def broken_set_error(o: RestoreObserved) -> CinderbankError | None:
     """Return why the set cannot be rolled back, or None. Call this only before any PVC is held or deleted."""
-    own_set, others, rollback = required(o.request.claim).set, other_members(o), o.memory.swap
+    own_set, others, rollback = required(o.request.pvc).set, other_members(o), o.state.rollback
     if own_set is None:
         return None
     ended = [f"{each.name} is {each.outcome or each.decision}" for each in others if each.outcome or each.has_given_up]
@@ -53,13 +53,13 @@ def broken_set_error(o: RestoreObserved) -> CinderbankError | None:
     )
 
 
-def wait_for_set(o: RestoreObserved, swap: RollbackState) -> Wait | None:
-    own_set, others = required(o.request.claim).set, other_members(o)
-    if own_set is not None and swap.stage is RollbackStage.RESERVED and len(others) + 1 < own_set.size:
+def wait_for_set(o: RestoreObserved, rollback: RollbackState) -> Wait | None:
+    own_set, others = required(o.request.pvc).set, other_members(o)
+    if own_set is not None and rollback.stage is RollbackStage.RESERVED and len(others) + 1 < own_set.size:
         message = f'only {len(others) + 1} of the {own_set.size} VolumeRestores of the set "{own_set.name}" exist'
-        return Wait(stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=True)
-    pending = [each for each in others if not each.outcome and not has_reached(each, swap.stage)]
-    return wait_for_members(o, swap, pending, swap.stage)
+        return Wait(stage_poll_seconds(o, rollback), "WaitingForSet", message, lacks_timeout=True)
+    pending = [each for each in others if not each.outcome and not has_reached(each, rollback.stage)]
+    return wait_for_members(o, rollback, pending, rollback.stage)
 
 
 def wait_for_members(o: RestoreObserved, state: RollbackState, peers: Sequence[PeerRestore], goal: str) -> Wait | None:
@@ -71,9 +71,9 @@ def wait_for_members(o: RestoreObserved, state: RollbackState, peers: Sequence[P
     )
 
 
-def stage_poll_seconds(o: RestoreObserved, swap: RollbackState) -> float:
-    return max(poll_seconds((o.now - (swap.changed_at or swap.at)).total_seconds()), 0.5)
+def stage_poll_seconds(o: RestoreObserved, rollback: RollbackState) -> float:
+    return max(poll_seconds((o.now - (rollback.changed_at or rollback.at)).total_seconds()), 0.5)
 
 
 def format_few_names(names: Sequence[str]) -> str:
-    return format_names(names, most=MAX_NAMES_SHOWN)
+    return format_names(names, maximum=MAX_NAMES_SHOWN)

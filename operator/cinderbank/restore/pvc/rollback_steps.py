@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from cinderbank.errors import Conflict, Permanent, SourceGone, Unavailable
 from cinderbank.restore.pvc_state import ROLLBACK_BLOCKED, RollbackStage, RollbackState
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreObserved, RestoreState
 from cinderbank.runs.pvc.interface import (
     REPLACE_FORBIDDEN,
     NewPersistentVolume,
@@ -24,13 +24,13 @@ from cinderbank.runs.steps import Effect, ReconcileContext, Step
 class Advance(Step):
     """Record the rollback's stage, which the other members of the set then see, and the PVC to create."""
 
-    swap: RollbackState
-    claim: PvcVolume | None = None
+    rollback: RollbackState
+    pvc: PvcVolume | None = None
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         # The back-off of an earlier stage must not keep an application down.
-        rollback = replace(self.swap, changed_at=o.now)
-        return replace(memory, swap=rollback, claim=self.claim or memory.claim, failures=0, next_try_at=None)
+        rollback = replace(self.rollback, changed_at=o.now)
+        return replace(state, rollback=rollback, pvc=self.pvc or state.pvc, failures=0, next_try_at=None)
 
 
 class Change(Effect):
@@ -38,20 +38,20 @@ class Change(Effect):
 
     __slots__ = ()
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         try:
-            self.change(context.claims)
+            self.change(context.pvcs)
         except SourceGone as error:
             raise Conflict(error.message) from error
         except Permanent as error:
-            if memory.swap is None or memory.swap.stage is RollbackStage.RESERVED:
+            if state.rollback is None or state.rollback.stage is RollbackStage.RESERVED:
                 raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
             # The application may be down, and a quota counts a deleted PVC for a moment longer: try again soon.
             raise Conflict(error.message, reason=ROLLBACK_BLOCKED) from error
-        return replace(memory, swap=replace(memory.swap, changed_at=o.now)) if memory.swap else memory
+        return replace(state, rollback=replace(state.rollback, changed_at=o.now)) if state.rollback else state
 
     @abstractmethod
-    def change(self, claims: Pvcs) -> None: ...
+    def change(self, pvcs: Pvcs) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,24 +59,24 @@ class KeepVolume(Change):
     volume: PersistentVolumeFacts
     restore_uid: str
 
-    def change(self, claims: Pvcs) -> None:
-        claims.keep_volume(self.volume, self.restore_uid)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.keep_volume(self.volume, self.restore_uid)
 
 
 @dataclass(frozen=True, slots=True)
 class UnkeepVolume(Change):
     volume: PersistentVolumeFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.unkeep_volume(self.volume)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.unkeep_volume(self.volume)
 
 
 @dataclass(frozen=True, slots=True)
 class ReopenVolume(Change):
     volume: PersistentVolumeFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.reopen_volume(self.volume)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.reopen_volume(self.volume)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,83 +84,88 @@ class CloseVolume(Change):
     volume: PersistentVolumeFacts
     restore_uid: str
 
-    def change(self, claims: Pvcs) -> None:
-        claims.close_volume(self.volume, self.restore_uid)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.close_volume(self.volume, self.restore_uid)
 
 
 @dataclass(frozen=True, slots=True)
 class ReserveAgain(Change):
     wanted: NewPersistentVolume
 
-    def change(self, claims: Pvcs) -> None:
-        claims.create_persistent_volume(self.wanted)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.create_persistent_volume(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)
-class HoldClaim(Change):
-    claim: PvcFacts
+class HoldPvc(Change):
+    logged_as = "HoldClaim"
+    pvc: PvcFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.hold_claim(self.claim, is_held=True)
-
-
-@dataclass(frozen=True, slots=True)
-class ReleaseClaim(Change):
-    claim: PvcFacts
-
-    def change(self, claims: Pvcs) -> None:
-        claims.hold_claim(self.claim, is_held=False)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.hold_pvc(self.pvc, is_held=True)
 
 
 @dataclass(frozen=True, slots=True)
-class DisownClaim(Change):
-    claim: PvcFacts
+class ReleasePvc(Change):
+    logged_as = "ReleaseClaim"
+    pvc: PvcFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.disown_claim(self.claim)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.hold_pvc(self.pvc, is_held=False)
 
 
 @dataclass(frozen=True, slots=True)
-class CloseClaim(Change):
+class DisownPvc(Change):
+    logged_as = "DisownClaim"
+    pvc: PvcFacts
+
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.disown_pvc(self.pvc)
+
+
+@dataclass(frozen=True, slots=True)
+class ClosePvc(Change):
     """Delete the PVC, unless it changed since it was checked. No new Pod can use it, even if our finalizer keeps it."""
 
-    claim: PvcFacts
+    logged_as = "CloseClaim"
+    pvc: PvcFacts
 
-    def change(self, claims: Pvcs) -> None:
-        claims.delete_claim(self.claim.name, self.claim.uid, self.claim.version)
+    def change(self, pvcs: Pvcs) -> None:
+        pvcs.delete_pvc(self.pvc.name, self.pvc.uid, self.pvc.version)
 
 
 @dataclass(frozen=True, slots=True)
 class StopPods(Change):
     pods: tuple[PodFacts, ...]
 
-    def change(self, claims: Pvcs) -> None:
+    def change(self, pvcs: Pvcs) -> None:
         for pod in self.pods:
-            claims.delete_pod(pod)
+            pvcs.delete_pod(pod)
 
 
 @dataclass(frozen=True, slots=True)
-class RecreateClaim(Change):
+class RecreatePvc(Change):
+    logged_as = "RecreateClaim"
     wanted: NewPvc
 
-    def change(self, claims: Pvcs) -> None:
+    def change(self, pvcs: Pvcs) -> None:
         with suppress(Conflict):  # the next reconciliation checks the existing PVC
-            claims.create_claim(self.wanted)
+            pvcs.create_pvc(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)
 class WakeStatefulSet(Effect):
     """Prompt the StatefulSet to recreate its Pods. A refusal only delays them, so the rollback continues."""
 
-    swap: RollbackState
+    rollback: RollbackState
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        name = self.swap.stateful_set
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        name = self.rollback.stateful_set
         try:
-            context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has bound a PVC to its volume")
+            context.pvcs.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has bound a PVC to its volume")
         except SourceGone:
             pass
         except Permanent as error:
             message = f"StatefulSet {name} may take 17 minutes to create its Pods again: {error.message}"
             context.records.event(REPLACE_FORBIDDEN, message, warning=True)
-        return replace(memory, swap=replace(self.swap, stateful_set=""))
+        return replace(state, rollback=replace(self.rollback, stateful_set=""))

@@ -16,7 +16,7 @@ from cinderbank.restore.pvc.reservation import (
 )
 from cinderbank.restore.pvc.rollback_checks import require_no_obstacle, with_metadata_of, with_rollback_checks
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume, RestoreMemory, RestoreObserved, RollbackContext
+from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume, RestoreObserved, RestoreState, RollbackContext
 from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts, PvcVolume, VolumeMode
 from cinderbank.runs.retry import poll_seconds
@@ -34,23 +34,24 @@ from cinderbank.runs.steps import BackOff, Conclude, ReconcileContext, Step, Wai
 
 @dataclass(frozen=True, slots=True)
 class ChooseEmpty(Step):
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         context.records.event("NoBackupOfClaim", "the bank has no backup of the PVC, so it gets an empty volume")
-        return replace(memory, is_empty=True)
+        return replace(state, is_empty=True)
 
 
 @dataclass(frozen=True, slots=True)
-class PlanClaim(Step):
+class PlanPvc(Step):
     """Record the PVC, and for an empty volume its type, zone and size."""
 
-    claim: PvcVolume
+    logged_as = "PlanClaim"
+    pvc: PvcVolume
     placement: VolumePlacement | None = None
     size_gib: int | None = None
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         for warning in (*(self.placement.warnings if self.placement else ()), *rollback_warnings(o)):
             context.records.event(warning.reason, warning.message, warning=True)
-        return replace(memory, claim=self.claim, placement=self.placement, target_gib=self.size_gib, started_at=o.now)
+        return replace(state, pvc=self.pvc, placement=self.placement, target_gib=self.size_gib, started_at=o.now)
 
 
 def _conclude_dry_run(o: RestoreObserved, what: str) -> Conclude:
@@ -59,35 +60,35 @@ def _conclude_dry_run(o: RestoreObserved, what: str) -> Conclude:
 
 
 def with_retained_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    pv, target = seen.persistent_volume, required(seen.request.claim)
-    if pv is None or pv.driver != CSI_DRIVER or not pv.names_claim(seen.identity.namespace, target.name):
+    pv, target = seen.persistent_volume, required(seen.request.pvc)
+    if pv is None or pv.driver != CSI_DRIVER or not pv.names_pvc(seen.identity.namespace, target.name):
         return seen
     return replace(seen, kept_volume=context.cinder.find_volume(VolumeId(pv.volume_handle)))
 
 
 def observe_undo(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Observe what an undo needs before it reaches the stage Reserved."""
-    context.claims.check_allowed()
+    context.pvcs.check_allowed()
     if isinstance(context, RollbackContext):
         seen = replace(seen, undone=context.find_undone(required(seen.request.undoes).name))
     seen = with_retained_volume(with_pvc(with_pods(seen, context), context), context)
-    context.claims.check_replacing(seen.claim, seen.old_volume)
+    context.pvcs.check_replacing(seen.pvc, seen.old_volume)
     pv = seen.persistent_volume
-    if pv is None or seen.kept_volume is None or seen.memory.claim is not None:
+    if pv is None or seen.kept_volume is None or seen.state.pvc is not None:
         return seen
     return with_rollback_checks(seen, context, _pvc_of(seen, pv), pv.size_gib)
 
 
 def _pvc_of(o: RestoreObserved, pv: PersistentVolumeFacts) -> PvcVolume:
     # With a larger request, the PVC would not be bound to its earlier volume. Its manifest can enlarge it again.
-    has_grown = o.claim is not None and size_gib(o.claim.requested_bytes) > pv.size_gib
+    has_grown = o.pvc is not None and size_gib(o.pvc.requested_bytes) > pv.size_gib
     request = f"{pv.size_gib}Gi" if has_grown else ""
-    return PvcVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode, request=request)
+    return PvcVolume(pv.pvc_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode, request=request)
 
 
 def back_off_offline_undo(o: RestoreObserved) -> Step | None:
     """Back off if a begun undo cannot open its cloud. It has no intents, so it would appear never to have begun."""
-    if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
+    if o.is_offline and o.request.undoes is not None and o.state.pvc is not None:
         return BackOff(Unavailable("the progress of the restore is not known"))
     return None
 
@@ -96,14 +97,14 @@ def next_step_for_undo(o: RestoreObserved) -> Step | None:
     """Return the next step to reserve the volume that an earlier rollback retained. None unless this is an undo."""
     if o.request.undoes is None:
         return None
-    target, pv = required(o.request.claim), o.persistent_volume
+    target, pv = required(o.request.pvc), o.persistent_volume
     what = f"VolumeRestore {o.request.undoes.name} of spec.source.undoRef"
     if o.request.mode is not PvcMode.REPLACE:
         raise InvalidSpec("spec.source.undoRef needs spec.target.persistentVolumeClaim with the mode Replace")
     if o.undone is None or not o.undone.old_volume:
         raise SourceGone(f"{what} does not exist, has not finished, or has retained no volume", reason="NothingToUndo")
     # Only the operator writes the annotation behind `kept_by`, so a namespace gets only volumes that it has retained.
-    if pv is None or pv.kept_by != o.undone.uid or not pv.names_claim(o.identity.namespace, target.name):
+    if pv is None or pv.kept_by != o.undone.uid or not pv.names_pvc(o.identity.namespace, target.name):
         raise SourceGone(
             f'{what} retains no volume of the PVC "{target.name}": the rollback was already undone, or the volume was'
             " deleted",
@@ -118,14 +119,14 @@ def next_step_for_undo(o: RestoreObserved) -> Step | None:
     if step := check_no_rival(o):
         return step
     check_old_volume(o)
-    if o.claim is not None and o.claim.volume_name == pv.name:
+    if o.pvc is not None and o.pvc.volume_name == pv.name:
         raise SourceGone(f'the PVC "{target.name}" already has the volume {pv.name}', reason="NothingToUndo")
     require_no_obstacle(o, _pvc_of(o, pv), pv.size_gib)
     if o.request.dry_run:
         return _conclude_dry_run(o, f"the PVC would get its volume {pv.volume_handle} ({pv.name}) back")
-    if o.memory.claim is not None:
+    if o.state.pvc is not None:
         return ensure_finalizer(o) or next_step_for_reservation(o, None)
-    return ensure_finalizer(o) or PlanClaim(with_metadata_of(o.claim, _pvc_of(o, pv)))
+    return ensure_finalizer(o) or PlanPvc(with_metadata_of(o.pvc, _pvc_of(o, pv)))
 
 
 def with_absence_check(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
@@ -133,7 +134,7 @@ def with_absence_check(seen: RestoreObserved, context: ReconcileContext) -> Rest
     request, selected = seen.request, seen.selected
     if request.empty_in_bank is None or not isinstance(selected, SelectionFailure) or selected.reason != "NoBackupFits":
         return seen
-    pvc = seen.identity.namespace, required(request.claim).name
+    pvc = seen.identity.namespace, required(request.pvc).name
     return replace(seen, doubt=context.bank.doubt_about(pvc, request.empty_in_bank))
 
 
@@ -149,18 +150,18 @@ def step_without_backup(o: RestoreObserved, none: SelectionFailure) -> Step:
 
 
 def observe_empty(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    if seen.memory.claim is not None:
+    if seen.state.pvc is not None:
         return with_pvc_to_bind(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)), context)
     seen = with_pvc(seen, context)
     seen = replace(seen, offered=PlacementOptions(context.cinder.volume_types(), context.cinder.availability_zones()))
-    return with_node_zones(with_storage_class(seen, context, seen.claim.storage_class if seen.claim else ""), context)
+    return with_node_zones(with_storage_class(seen, context, seen.pvc.storage_class if seen.pvc else ""), context)
 
 
 def next_step_for_empty(o: RestoreObserved) -> Step | None:
     """Return the next step to plan, create and reserve an empty volume. None unless the PVC is to get one."""
-    if not o.memory.is_empty:
+    if not o.state.is_empty:
         return None
-    if o.memory.claim is None:
+    if o.state.pvc is None:
         return _plan_empty(o)
     volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     if volume is None:
@@ -182,13 +183,13 @@ def next_step_for_empty(o: RestoreObserved) -> Step | None:
 
 
 def _plan_empty(o: RestoreObserved) -> Step:
-    if o.request.mode is not PvcMode.RESERVE or o.claim is None or o.claim.volume_name:
+    if o.request.mode is not PvcMode.RESERVE or o.pvc is None or o.pvc.volume_name:
         raise InvalidSpec(
             "the bank has no backup of the PVC. spec.source.bank.emptyIfNone gives an empty volume only with the mode"
             " Reserve, and only to a PVC that exists and has no volume",
             reason="ClaimIncompatible",
         )
-    gib = max(o.request.size_gib or 1, size_gib(o.claim.requested_bytes))
+    gib = max(o.request.size_gib or 1, size_gib(o.pvc.requested_bytes))
     if waiting := check_no_rival(o):
         return waiting
     pvc = plan_pvc(o, gib)
@@ -202,16 +203,16 @@ def _plan_empty(o: RestoreObserved) -> Step:
     placement = choose_placement(
         o.request.wanted, VolumeFacts(id=VolumeId(""), name="", status="", size_gib=gib), required(o.offered)
     )
-    return ensure_finalizer(o) or PlanClaim(pvc, placement_for_pvc(o, placement, pvc), gib)
+    return ensure_finalizer(o) or PlanPvc(pvc, placement_for_pvc(o, placement, pvc), gib)
 
 
 def _create_empty_volume(o: RestoreObserved) -> CreateVolume:
-    placement, pvc = required(o.memory.placement), required(o.memory.claim)
+    placement, pvc = required(o.state.placement), required(o.state.pvc)
     return CreateVolume(
         image_id=None,
         name=o.request.volume_name or pvc.persistent_volume,
         description=o.request.description or "",
-        size_gib=required(o.memory.target_gib),
+        size_gib=required(o.state.target_gib),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
         metadata={**intents.without_tags(o.request.metadata), **csi_metadata(o), lineage.CREATED_EMPTY: o.identity.uid},

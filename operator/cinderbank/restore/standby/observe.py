@@ -11,12 +11,12 @@ from cinderbank.restore.standby.steps import may_have_job
 from cinderbank.restore.standby_state import (
     LEASE_TAG,
     MAX_GAP_SECONDS,
-    StandbyMemory,
     StandbyMode,
     Standbys,
     StandbyStage,
+    StandbyUseState,
 )
-from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreContext, RestoreObserved, RestoreState
 from cinderbank.runs import intents
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import ReconcileContext
@@ -38,40 +38,42 @@ def with_offers(seen: RestoreObserved, context: ReconcileContext) -> RestoreObse
 
 def with_offer(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the chosen standby's offer. Read the volume only afterwards: it is tagged before the lease is granted."""
-    offer = required(_standbys(context)).offer(required(seen.memory.standby))
+    offer = required(_standbys(context)).offer(required(seen.state.standby))
     return replace(seen, offers=[offer] if offer else [])
 
 
 def with_leased_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the leased volume as `leased_volume`. It is kept out of `volumes`, which the cleanup deletes."""
-    tag, memory = (LEASE_TAG, seen.identity.uid), seen.memory
+    tag, state = (LEASE_TAG, seen.identity.uid), seen.state
     found = with_device(replace(seen, volumes=context.cinder.volumes_tagged(*tag)), context, *tag)
     offered = {(each.volume_id, each.uid) for each in seen.offers if each.lease}
     volumes = [
         each
         for each in found.volumes
         if ((each.id, each.metadata.get(intents.STANDBY_OWNER_TAG)) in offered and intents.STANDBY_TAG in each.metadata)
-        or (not offered and intents.is_for(memory, intents.VOLUME, each.id))
+        or (not offered and intents.is_for(state, intents.VOLUME, each.id))
     ]
-    seen, use = replace(found, volumes=seen.volumes, leased_volume=next(iter(volumes), None)), required(memory.standby)
+    seen, use = replace(found, volumes=seen.volumes, leased_volume=next(iter(volumes), None)), required(state.standby)
     if (volume := seen.leased_volume) is None:
         return seen
     gap_seconds = required(_standbys(context)).seconds_since_seen(use.updated_at, volume.updated_at)
     if use.stage is not StandbyStage.LEASED:
         return seen
-    if memory.required_encryption and not seen.is_ending:
+    if state.required_encryption and not seen.is_ending:
         seen = replace(seen, encryptions={volume.id: context.cinder.volume_encryption(volume.id)})
     if use.has_started and isinstance(seen.transfer, TransferSucceeded):
         use = replace(use, result=seen.transfer.update)
-    return replace(seen, memory=replace(seen.memory, standby=_track_changes(use, memory, volume, gap_seconds)))
+    return replace(seen, state=replace(seen.state, standby=_track_changes(use, state, volume, gap_seconds)))
 
 
-def _track_changes(use: StandbyMemory, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyMemory:
+def _track_changes(
+    use: StandbyUseState, state: RestoreState, volume: VolumeFacts, gap_seconds: float
+) -> StandbyUseState:
     """Record the volume's `updated_at`, and discard the proof of its content if somebody else may have attached it."""
-    attaches = may_have_job(memory) and traits_of(memory.transport).attaches_volume
+    attaches = may_have_job(state) and traits_of(state.transport).attaches_volume
     if attaches and not use.attachment_id:
         use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
-    is_ours = gap_seconds <= MAX_GAP_SECONDS and (attaches or intents.find(memory, intents.MOVE))
+    is_ours = gap_seconds <= MAX_GAP_SECONDS and (attaches or intents.find(state, intents.MOVE))
     if set(volume.attachment_ids) - {use.attachment_id} or (volume.updated_at != use.updated_at and not is_ours):
         use = replace(use, has_base=False, is_untouched=False)
     return replace(use, updated_at=volume.updated_at)

@@ -5,7 +5,7 @@ from dataclasses import replace
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import RunWarning
 from cinderbank.restore.placement import VolumePlacement
-from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMemory, StandbyMode, StandbyOffer
+from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMode, StandbyOffer, StandbyUseState
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.state import Transport, TransportChoice, required
 from cinderbank.runs.transport.traits import traits_of
@@ -68,7 +68,7 @@ def bytes_to_move(o: RestoreObserved, offer: StandbyOffer, all_bytes: int) -> in
     return all_bytes if offer.fetch_bytes is None else offer.fetch_bytes
 
 
-def initial_memory(o: RestoreObserved, offer: StandbyOffer) -> StandbyMemory:
-    use, found = StandbyMemory(offer.name, offer.source), required(o.found)
+def initial_state(o: RestoreObserved, offer: StandbyOffer) -> StandbyUseState:
+    use, found = StandbyUseState(offer.name, offer.source), required(o.found)
     is_update = o.request.standby is StandbyMode.UPDATE
     return replace(use, tags=found.tags, backup_name=found.backup_name) if is_update else use

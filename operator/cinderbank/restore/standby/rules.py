@@ -29,7 +29,7 @@ _WAIT_SECONDS = 30.0
 
 def return_lease(o: RestoreObserved) -> Step | None:
     """Stop the job of a failed or canceled restore, and return the volume to the standby. This needs no bank."""
-    outcome = o.memory.outcome
+    outcome = o.state.outcome
     if not o.uses_standby or outcome is None or outcome.phase is Phase.COMPLETED or o.volumes:
         return None
     return _stop_and_detach(o) or (BackOff(o.unread) if o.unread else ReturnLease())
@@ -38,7 +38,7 @@ def return_lease(o: RestoreObserved) -> Step | None:
 def standby_stage(o: RestoreObserved) -> Step | None:
     if not o.uses_standby:
         return None
-    use, offer, volume = required(o.memory.standby), next(iter(o.offers), None), o.leased_volume
+    use, offer, volume = required(o.state.standby), next(iter(o.offers), None), o.leased_volume
     if use.stage is StandbyStage.WRITTEN and o.request.standby is StandbyMode.UPDATE:
         message = f"the volume of VolumeStandby {use.name} for {use.source} has backup {o.backup_id}"
         return Conclude(RunOutcome(Phase.COMPLETED, "StandbyUpdated", message, o.now))
@@ -60,7 +60,7 @@ def standby_stage(o: RestoreObserved) -> Step | None:
 
 def is_waiting(o: RestoreObserved) -> bool:
     """True if the next step is up to the VolumeStandby, so that the cloud need not be read."""
-    use = required(o.memory.standby)
+    use = required(o.state.standby)
     return any(
         not each.lease or (use.stage is StandbyStage.WRITTEN and use.lease == each.lease and not each.is_released)
         for each in o.offers
@@ -72,7 +72,7 @@ def may_need_no_job(o: RestoreObserved, offer: StandbyOffer) -> bool:
     """True if Cinder's record is the only proof, and the volume has the backup. A stamp is checked by a job."""
     if o.request.standby is StandbyMode.AS_IS:
         return True
-    base, size_gib = offer.base, max(offer.size_gib, target_gib(o.request, o.memory))
+    base, size_gib = offer.base, max(offer.size_gib, target_gib(o.request, o.state))
     return base is not None and has_backup(o, offer) and not base.stamp and base.size_gib == size_gib
 
 
@@ -83,11 +83,11 @@ def _wait(o: RestoreObserved, offer: StandbyOffer) -> Wait:
 
 
 def _write(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
-    memory, use = o.memory, required(o.memory.standby)
-    if intents.find(memory, intents.WRITTEN):
+    state, use = o.state, required(o.state.standby)
+    if intents.find(state, intents.WRITTEN):
         return _stop_and_detach(o) or ReportWritten(volume)
-    if not memory.is_direct:
-        why = "; ".join(each.message for each in (memory.no_ceph, memory.no_device) if each)
+    if not state.is_direct:
+        why = "; ".join(each.message for each in (state.no_ceph, state.no_device) if each)
         return _give_up(o, f"writing it needs the Ceph or the Device transport: {why}", NEEDS_TRANSPORT)
     check_volume_encryption(o, volume)
     if isinstance(o.transfer, JobAbsent) and (step := _prepare(o, volume)):
@@ -95,7 +95,7 @@ def _write(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step
     is_settled = use.has_base or o.request.standby is StandbyMode.AS_IS  # the VolumeStandby checks the proof
     if is_settled and not use.has_started and may_need_no_job(o, offer):
         return ReportWritten(volume)
-    step = required(chosen_transport(TRANSPORTS, memory).open_volume(o, volume, build_volume_request(o, None)))
+    step = required(chosen_transport(TRANSPORTS, state).open_volume(o, volume, build_volume_request(o, None)))
     if isinstance(step, StartTransfer) and not isinstance(step.target, str):
         return StartUpdate(step.target, offer)
     return step
@@ -103,7 +103,7 @@ def _write(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step
 
 def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Detach the volume from an earlier attempt, or give up if it is in use or too small. Return None if it is ready."""
-    message, size_gib = f"volume {volume.id} is {volume.status}", target_gib(o.request, o.memory)
+    message, size_gib = f"volume {volume.id} is {volume.status}", target_gib(o.request, o.state)
     if volume.status in ATTACHED and o.device is not None:
         return detach(o, []) or Wait(POLL_SECONDS, "Detaching", message)  # from the node of the last attempt
     if volume.status not in ("available", OFFERED) or volume.attachment_ids:
@@ -113,7 +113,7 @@ def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
 
 def _take(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
     """Take a released volume by replacing the standby's name and tags with those of the restore."""
-    is_unchanged = offer.skips_verification or volume.updated_at == required(o.memory.standby).updated_at
+    is_unchanged = offer.skips_verification or volume.updated_at == required(o.state.standby).updated_at
     if volume.status != "available" or not is_unchanged:
         return _wait(o, offer)  # the standby ends the lease, so that the volume is compared again
     kept = {key: value for key, value in volume.metadata.items() if not key.startswith(intents.STANDBY_TAG)}
@@ -126,15 +126,15 @@ def _stop_and_detach(o: RestoreObserved) -> Step | None:
     if volume is None:
         return end_transfer(o) or detach(o, [])
     # An attachment of somebody else must not hold up the restore.
-    is_ours = volume.status != "in-use" or required(o.memory.standby).attachment_id in volume.attachment_ids
-    is_moved, was_attached = volume.id in o.moved, intents.find(o.memory, intents.DEVICE) is not None
+    is_ours = volume.status != "in-use" or required(o.state.standby).attachment_id in volume.attachment_ids
+    is_moved, was_attached = volume.id in o.moved, intents.find(o.state, intents.DEVICE) is not None
     awaited = [volume] if is_moved or volume.status == OFFERED or (is_ours and was_attached) else []
     return end_transfer(o) or detach(o, awaited) or (MoveVolume(volume) if is_moved else None)
 
 
 def _give_up(o: RestoreObserved, why: str, reason: str = UNAVAILABLE) -> Step:
     """Return the lease and continue with a new volume. An update or a restore with AsIs fails instead."""
-    message = not_used_message(required(o.memory.standby).name, why)
+    message = not_used_message(required(o.state.standby).name, why)
     if o.request.needs_standby:
         raise ResourceFailed(why if o.request.standby is StandbyMode.UPDATE else message, reason=reason)
     return _stop_and_detach(o) or ReturnLease(RunWarning(NOT_USED, message))

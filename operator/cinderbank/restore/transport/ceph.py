@@ -33,7 +33,7 @@ def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved
 def observe_for_job(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the Ceph keys if a job has yet to start. The job that compares gets read-only keys."""
     volume = first_usable(seen.volumes, UNUSABLE_VOLUME)
-    is_written = volume is not None and intents.is_for(seen.memory, intents.WRITTEN, volume.id)
+    is_written = volume is not None and intents.is_for(seen.state, intents.WRITTEN, volume.id)
     if not isinstance(seen.transfer, JobAbsent) or (is_written and not seen.request.drill):
         return seen
     return with_ceph_keys(seen, context, "", writes=not is_written)
@@ -48,7 +48,7 @@ def prepare(o: RestoreObserved) -> Step:
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-    is_written = intents.is_for(o.memory, intents.WRITTEN, volume.id)
+    is_written = intents.is_for(o.state, intents.WRITTEN, volume.id)
     if is_written and not o.request.drill:
         return finish_volume(volume, wanted) if volume in unfinished_volumes(o) else None
     step = intents.COMPARE if is_written else intents.TRANSFER

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.new_volume import build_volume_request, create_volume
-from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import CreateVolume, RestoreObserved, RestoreState
 from cinderbank.restore.transport.direct import finish_volume, next_step_for_job
 from cinderbank.restore.unfinished import as_unfinished, unfinished_volumes
 from cinderbank.runs import intents
@@ -33,8 +33,8 @@ NAME = Transport.DEVICE
 
 @dataclass(frozen=True, slots=True)
 class Detached(Step):
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.mark_done(memory, intents.WRITTEN)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        return intents.mark_done(state, intents.WRITTEN)
 
 
 def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
@@ -56,9 +56,9 @@ def prepare(o: RestoreObserved) -> Step:
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-    if not intents.is_for(o.memory, intents.WRITTEN, volume.id):
+    if not intents.is_for(o.state, intents.WRITTEN, volume.id):
         return _next_step_for_job(o, volume, intents.TRANSFER)
-    if not intents.is_done(o.memory, intents.WRITTEN):
+    if not intents.is_done(o.state, intents.WRITTEN):
         return detach(o, [volume]) or Detached()
     if o.request.drill:
         return _next_step_for_job(o, volume, intents.COMPARE)
@@ -72,7 +72,7 @@ def clean_up(o: RestoreObserved) -> Step | None:
 
 
 def _next_step_for_job(o: RestoreObserved, volume: VolumeFacts, intent: str) -> Step:
-    is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW
+    is_needed = bool(o.state.required_encryption) or o.state.content_format in REFUSED_AS_RAW
     return next_step_for_job(
         o, volume, intent, ensure_device, lambda o: check_attachment(o, intent, is_needed=is_needed) or transfer_step(o)
     )

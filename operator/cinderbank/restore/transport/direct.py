@@ -10,8 +10,8 @@ from cinderbank.restore.drill import StartComparison, step_after_comparison
 from cinderbank.restore.image_properties import ATTACHMENT_KEYS
 from cinderbank.restore.steps import (
     CreateVolume,
-    RestoreMemory,
     RestoreObserved,
+    RestoreState,
     StartTransfer,
     is_metadata_error,
     require_backup_content,
@@ -29,11 +29,11 @@ class ProveVolume(Step):
     volume_id: VolumeId
     lost: LostRanges | None
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.mark_begun(memory, intents.WRITTEN, o.now, creates=False)
-        if memory.transport is Transport.CEPH:
-            memory = intents.mark_done(memory, intents.WRITTEN)  # there is nothing to detach
-        return replace(intents.record_id(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
+        state = intents.mark_begun(state, intents.WRITTEN, o.now, creates=False)
+        if state.transport is Transport.CEPH:
+            state = intents.mark_done(state, intents.WRITTEN)  # there is nothing to detach
+        return replace(intents.record_id(state, intents.WRITTEN, self.volume_id), lost=self.lost)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class FinishVolume(Effect):
     own: Mapping[str, str] = field(default_factory=dict)
     """The volume's existing metadata, which is preserved."""
 
-    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         name, wanted = self.wanted.name, self.wanted.metadata
         try:
             context.cinder.update_volume(self.volume_id, name=name, metadata={**wanted, **self.own})
@@ -53,7 +53,7 @@ class FinishVolume(Effect):
             if not is_metadata_error(error):
                 raise
             context.cinder.update_volume(self.volume_id, name=name, metadata={**intents.only_tags(wanted), **self.own})
-        return memory
+        return state
 
 
 def finish_volume(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
@@ -76,7 +76,7 @@ def next_step_for_job(
         if isinstance(target, Step):
             return target
         return StartComparison(target) if compares else StartTransfer(target, o.request.salvage)
-    if not intents.is_for(o.memory, intent, volume.id):
+    if not intents.is_for(o.state, intent, volume.id):
         return CancelTransfer()  # it works on another volume
     if not isinstance(job, TransferSucceeded):
         return check_job(o) or CancelTransfer()

@@ -23,8 +23,8 @@ from cinderbank.restore.steps import (
     CreateImage,
     CreateVolume,
     ProveImage,
-    RestoreMemory,
     RestoreObserved,
+    RestoreState,
     StartTransfer,
     require_backup_content,
 )
@@ -103,7 +103,7 @@ def clean_up(o: RestoreObserved) -> Step | None:
 
 
 def _next_step_for_transfer(o: RestoreObserved) -> Step:
-    if o.memory.transport is Transport.RAW and (
+    if o.state.transport is Transport.RAW and (
         step := delete_stale_image(o, existing_images(o.images), intents.IMAGE, "ImageFailed")
     ):
         return step
@@ -112,7 +112,7 @@ def _next_step_for_transfer(o: RestoreObserved) -> Step:
     image = _first_image(o)
     if isinstance(o.transfer, JobFailed) and o.transfer.reason in NO_QCOW2_REASONS:
         return _fall_back_to_raw(o, o.transfer)
-    if image is not None and image.status == "active" and image.id == o.memory.image_proven:
+    if image is not None and image.status == "active" and image.id == o.state.image_proven:
         return _step_for_active_image(o, image)  # whatever a later transfer reports
     if (
         isinstance(o.transfer, JobFailed)
@@ -131,7 +131,7 @@ def _fall_back_to_raw(o: RestoreObserved, failed: JobFailed) -> Step:
     """Switch to a raw image, or fail, after qcow2 conversion was impossible or Glance refused the content."""
     message = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
     error = ResourceFailed(failed.message, reason=failed.reason)
-    return fall_back_to_raw(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, message)
+    return fall_back_to_raw(error, o.request.transport, o.state.transport, IMAGE_FORMAT_REFUSED, message)
 
 
 def _next_step_for_image(o: RestoreObserved, image: ImageFacts | None) -> Step:
@@ -154,22 +154,22 @@ def _next_step_for_image(o: RestoreObserved, image: ImageFacts | None) -> Step:
 
 
 def _step_for_active_image(o: RestoreObserved, image: ImageFacts) -> Step:
-    memory = o.memory
+    state = o.state
     size_bytes = image.size_bytes
     if image.disk_format != "raw" and size_bytes:
         # The transfer checks the size of the image itself. The size of the disk in it is known if Glance determined it.
-        size_bytes = image.virtual_size_bytes or memory.size_bytes
-    if size_bytes != memory.size_bytes:
+        size_bytes = image.virtual_size_bytes or state.size_bytes
+    if size_bytes != state.size_bytes:
         # For example, an image becomes active with 0 bytes if a request is retried without its body.
         error = ResourceFailed(
-            f"image {image.id} is active with {size_bytes} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
+            f"image {image.id} is active with {size_bytes} of {state.size_bytes} bytes", reason="ImageSizeMismatch"
         )
         return _delete_failed_image(o, image, error)
-    if memory.image_proven == image.id:
+    if state.image_proven == image.id:
         return create_volume(o, build_volume_request(o, image.id))
     if not isinstance(o.transfer, TransferSucceeded):
         return StartTransfer(image.id, o.request.salvage)
-    if not intents.is_for(memory, intents.TRANSFER, image.id):
+    if not intents.is_for(state, intents.TRANSFER, image.id):
         return CancelTransfer()  # it belongs to another image
     require_backup_content(o, o.transfer)
     return ProveImage(image.id, o.transfer.lost)
@@ -181,7 +181,7 @@ def _create_image(o: RestoreObserved) -> Step:
         wait_for_create(o, intents.IMAGE)
         or next_step_for_secret(o)
         or wait_before_retry(o, intents.IMAGE, error)
-        or CreateImage(required(o.memory.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
+        or CreateImage(required(o.state.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
     )
 
 
@@ -191,7 +191,7 @@ def _delete_failed_image(o: RestoreObserved, image: ImageFacts, error: Cinderban
 
 def _first_image(o: RestoreObserved) -> ImageFacts | None:
     images = existing_images(o.images)
-    proven = [image for image in images if image.id == o.memory.image_proven]
+    proven = [image for image in images if image.id == o.state.image_proven]
     return first_usable(proven or images, UNUSABLE_IMAGE)
 
 
@@ -199,7 +199,7 @@ def conversion_fallback(o: RestoreObserved, volume: VolumeFacts) -> FallBack | N
     if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
         return None
     message = "Cinder could not create the volume from a qcow2 image"
-    choice = raw_fallback(o.request.transport, o.memory.transport, CONVERSION_FAILED, message)
+    choice = raw_fallback(o.request.transport, o.state.transport, CONVERSION_FAILED, message)
     return None if choice is None else FallBack(choice)
 
 
@@ -210,11 +210,11 @@ def delete_uploaded_images(o: RestoreObserved) -> Step | None:
 
 def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
     """Add the message for an image that has a clone. Cinder clones only raw images, into unencrypted volumes."""
-    memory, image_id = o.memory, step.resource_id
-    if memory.transport is not Transport.RAW or is_encrypted(o):
+    state, image_id = o.state, step.resource_id
+    if state.transport is not Transport.RAW or is_encrypted(o):
         return step
     message = (
-        f"Glance keeps the temporary image {image_id} while volume {memory.created_volume_id} is a clone of "
+        f"Glance keeps the temporary image {image_id} while volume {state.created_volume_id} is a clone of "
         "it in Ceph. cinderbank deletes the image once the volume is deleted, or once an administrator of "
         "Ceph has flattened it (rbd flatten). Should it remain after that, run: "
         f"openstack image delete {image_id}"
@@ -226,17 +226,17 @@ def next_step_for_drill(o: RestoreObserved) -> Step | None:
     """Return the next step to compare a drill's image with the backup. None while there is no such image."""
     if not o.request.drill:
         return None
-    upload = _drill_upload(o.memory)
+    upload = _drill_upload(o.state)
     image = await_image(o, upload, o.drill_images)
     if not isinstance(image, ImageFacts):
         return image
-    disk_bytes = _disk_bytes(o.memory, image)
+    disk_bytes = _disk_bytes(o.state, image)
     if step := check_image_size(o, upload, image, disk_bytes):
         return step
     transfer = o.transfer
     if isinstance(transfer, JobAbsent):
         return StartComparison(image.id, disk_bytes)
-    if not intents.is_for(o.memory, intents.COMPARE, image.id):
+    if not intents.is_for(o.state, intents.COMPARE, image.id):
         return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
     if isinstance(transfer, TransferSucceeded):
         return step_after_comparison(o, transfer) if transfer.compared else CancelTransfer()
@@ -248,16 +248,16 @@ def upload_scratch_volume(o: RestoreObserved, volume: VolumeFacts) -> Step:
         raise encrypted_scratch_error(volume)
     if not isinstance(o.transfer, JobAbsent):
         return CancelTransfer()  # the transfer that filled the volume, or compared an earlier image
-    return upload_step(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _drill_upload(o.memory)))
+    return upload_step(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _drill_upload(o.state)))
 
 
-def _drill_upload(memory: RestoreMemory) -> ImageUpload:
-    return ImageUpload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_format(memory))
+def _drill_upload(state: RestoreState) -> ImageUpload:
+    return ImageUpload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_format(state))
 
 
-def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
+def _disk_bytes(state: RestoreState, image: ImageFacts) -> int:
     """Return the size of the scratch volume's disk, which a storage array may have rounded up. More excess is accepted
     if the content is not a disk image, because only rounding can explain it then."""
-    expected, actual = scratch_bytes(memory), image_disk_bytes(image) or 0
-    max_extra_bytes = MAX_EXTRA_DISK_BYTES if memory.content_format else MAX_ROUNDING_BYTES
+    expected, actual = scratch_bytes(state), image_disk_bytes(image) or 0
+    max_extra_bytes = MAX_EXTRA_DISK_BYTES if state.content_format else MAX_ROUNDING_BYTES
     return actual if is_plausible_size(expected, actual, max_extra_bytes) else expected

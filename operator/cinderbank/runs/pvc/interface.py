@@ -152,9 +152,9 @@ class PersistentVolumeFacts:
     phase: str = "Pending"
     driver: str = ""
     volume_handle: str = ""
-    claim_namespace: str = ""
-    claim_name: str = ""
-    claim_uid: str = ""
+    pvc_namespace: str = ""
+    pvc_name: str = ""
+    pvc_uid: str = ""
     fs_type: str = ""
     restore_uid: str = ""
     deleting: bool = False
@@ -174,14 +174,14 @@ class PersistentVolumeFacts:
     @property
     def is_reopened(self) -> bool:
         """True if a rollback has retained the volume, and it will bind to the next PVC with the old name."""
-        return bool(self.kept_by) and not self.claim_uid and not self.deleting
+        return bool(self.kept_by) and not self.pvc_uid and not self.deleting
 
     @property
     def own_policy(self) -> ReclaimPolicy:
         return self.earlier_policy or self.reclaim_policy
 
-    def names_claim(self, namespace: str, name: str) -> bool:
-        return (self.claim_namespace, self.claim_name) == (namespace, name)
+    def names_pvc(self, namespace: str, name: str) -> bool:
+        return (self.pvc_namespace, self.pvc_name) == (namespace, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +207,7 @@ class PvcVolume:
 class NewPersistentVolume:
     """A PersistentVolume for one Cinder volume, reserved for one PVC in this namespace."""
 
-    claim: PvcVolume
+    pvc: PvcVolume
     """Its `persistent_volume` is the name of the new object."""
     volume_id: VolumeId
     size_gib: int
@@ -224,7 +224,7 @@ class NewPersistentVolume:
 
 @dataclass(frozen=True, slots=True)
 class NewPvc:
-    claim: PvcVolume
+    pvc: PvcVolume
     size_gib: int
     restore_uid: str
     fields: str = ""
@@ -253,44 +253,44 @@ def allowed_request(text: str) -> str:
     return text if request_bytes(text) else ""
 
 
-def is_bound(claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
+def is_bound(pvc: PvcFacts, volume: PersistentVolumeFacts) -> bool:
     return (
-        claim.volume_name == volume.name
-        and bool(claim.uid)
-        and (volume.claim_uid, volume.claim_namespace, volume.claim_name) == (claim.uid, claim.namespace, claim.name)
+        pvc.volume_name == volume.name
+        and bool(pvc.uid)
+        and (volume.pvc_uid, volume.pvc_namespace, volume.pvc_name) == (pvc.uid, pvc.namespace, pvc.name)
     )
 
 
-def has_volume(claim: PvcFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
-    return is_bound(claim, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
+def has_volume(pvc: PvcFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
+    return is_bound(pvc, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
 
 
 def is_object_name(text: str) -> bool:
     return _OBJECT_NAME.fullmatch(text) is not None
 
 
-def source_pvc_error(name: str, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
+def source_pvc_error(name: str, pvc: PvcFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
     """Return why the PVC has no Cinder volume to back up (Retryable if it may get one), or None if it has one."""
     subject = f'PersistentVolumeClaim "{name}" of spec.source'
-    if claim is None:
+    if pvc is None:
         return Unavailable(
             f"{subject} does not exist in this namespace; check the name. The operator keeps looking for it",
             reason="ClaimNotFound",
         )
-    if claim.deleting:
+    if pvc.deleting:
         return Conflict(
             f"{subject} is being deleted; to back up its volume anyway, set spec.source.volumeID in a new VolumeBackup",
             reason="ClaimDeleting",
         )
-    if claim.phase in ("Bound", "Lost") and volume is None:
+    if pvc.phase in ("Bound", "Lost") and volume is None:
         return SourceGone(
-            f'{subject} was bound to PersistentVolume "{claim.volume_name}", which does not exist any '
+            f'{subject} was bound to PersistentVolume "{pvc.volume_name}", which does not exist any '
             "more; if its Cinder volume still exists, set spec.source.volumeID in a new VolumeBackup",
             reason="PersistentVolumeGone",
         )
-    if volume is None or claim.phase != "Bound" or not is_bound(claim, volume):
+    if volume is None or pvc.phase != "Bound" or not is_bound(pvc, volume):
         return Unavailable(
-            f"{subject} is {claim.phase} and not bound to a volume yet; the operator waits for it (with"
+            f"{subject} is {pvc.phase} and not bound to a volume yet; the operator waits for it (with"
             " WaitForFirstConsumer a PVC is bound when the first Pod uses it)",
             reason="ClaimNotBound",
         )
@@ -303,17 +303,17 @@ def source_pvc_error(name: str, claim: PvcFacts | None, volume: PersistentVolume
     return None
 
 
-def to_pvc_volume(claim: PvcFacts, volume: PersistentVolumeFacts) -> PvcVolume:
+def to_pvc_volume(pvc: PvcFacts, volume: PersistentVolumeFacts) -> PvcVolume:
     """Return what a backup stores about its PVC, without invalid values."""
     return PvcVolume(
-        name=claim.name,
+        name=pvc.name,
         persistent_volume=volume.name,
-        storage_class=claim.storage_class if is_object_name(claim.storage_class) else "",  # an annotation may name it
-        access_modes=tuple(mode for mode in dict.fromkeys(claim.access_modes) if mode in ACCESS_MODES),
-        volume_mode=claim.volume_mode,
+        storage_class=pvc.storage_class if is_object_name(pvc.storage_class) else "",  # an annotation may name it
+        access_modes=tuple(mode for mode in dict.fromkeys(pvc.access_modes) if mode in ACCESS_MODES),
+        volume_mode=pvc.volume_mode,
         fs_type=allowed_file_system(volume.fs_type),
-        metadata=portable_metadata(claim.labels, claim.annotations),
-        request=allowed_request(claim.request),
+        metadata=portable_metadata(pvc.labels, pvc.annotations),
+        request=allowed_request(pvc.request),
         reclaim_policy=volume.own_policy,
     )
 
@@ -372,11 +372,11 @@ class Pvcs(Protocol):
         """Raise Forbidden (reason ClaimsNotAllowed) if no PersistentVolume may be created from volumes of this object's
         cloud. Must be called before anything is created for a PVC."""
 
-    def find_claim(self, name: str) -> PvcFacts | None: ...
+    def find_pvc(self, name: str) -> PvcFacts | None: ...
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None: ...
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
+    def find_pvc_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
         """Return the PVC bound to the Cinder volume, with its PV. Repeated calls must not cost a request per PVC."""
 
     def has_nodes_in(self, zone: str) -> bool:
@@ -393,7 +393,7 @@ class Pvcs(Protocol):
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         """Create a PersistentVolume that is reserved for the PVC, and return its UID. May also raise InvalidSpec."""
 
-    def create_claim(self, wanted: NewPvc) -> str:
+    def create_pvc(self, wanted: NewPvc) -> str:
         """Create a PVC and return its UID. May also raise InvalidSpec, or SourceGone if the namespace is missing."""
 
     def pvc_refusal(self, wanted: NewPvc) -> str:
@@ -401,18 +401,18 @@ class Pvcs(Protocol):
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
 
-    def delete_claim(self, name: str, uid: str, version: str = "") -> None: ...
+    def delete_pvc(self, name: str, uid: str, version: str = "") -> None: ...
 
     # The methods below serve a rollback. Without permission they raise Forbidden with the reason ReplaceForbidden. A
     # change raises Conflict if the object no longer has the given version.
 
-    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
+    def check_replacing(self, pvc: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
         """Raise Forbidden unless the operator may replace this PVC and modify this volume. Change nothing."""
 
     def check_rollback(self, wanted: NewPvc, old: PvcFacts | None, pods: Sequence[PodFacts]) -> RollbackChecks:
         """Return what would happen if `pods` were deleted and `old` were replaced by `wanted`. Change nothing."""
 
-    def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
+    def pods_using(self, pvc: str) -> Sequence[PodFacts]: ...
 
     def delete_pod(self, pod: PodFacts) -> None: ...
 
@@ -420,10 +420,10 @@ class Pvcs(Protocol):
         """Make the StatefulSet controller try to create Pods now. It does not watch PVCs, and after each Pod that it
         could not create on a deleted PVC it waits twice as long, up to 17 minutes."""
 
-    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
+    def hold_pvc(self, pvc: PvcFacts, *, is_held: bool) -> None:
         """Add `ROLLBACK_FINALIZER` to the PVC, or remove it."""
 
-    def disown_claim(self, claim: PvcFacts) -> None:
+    def disown_pvc(self, pvc: PvcFacts) -> None:
         """Give up the restore's field ownership of the PVC (`is_managed_by_restore`), without changing any value."""
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:

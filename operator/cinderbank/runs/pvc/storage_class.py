@@ -42,12 +42,12 @@ class StorageClassFacts:
 
 
 def expand_secret_templates(
-    options: DriverOptions, persistent_volume: str, namespace: str, claim: str, annotations: Mapping[str, str]
+    options: DriverOptions, persistent_volume: str, namespace: str, pvc: str, annotations: Mapping[str, str]
 ) -> DriverOptions:
     """Expand the templates in Secret references as the provisioner does, and omit those with an invalid result. The
-    owner of a PVC chooses its name (`claim`) and annotations, so these never become the namespace of a Secret."""
+    owner of a PVC chooses its name (`pvc`) and annotations, so these never become the namespace of a Secret."""
     trusted = {"pv.name": persistent_volume, "pvc.namespace": namespace}
-    untrusted = {"pvc.name": claim, **{f"pvc.annotations['{key}']": value for key, value in annotations.items()}}
+    untrusted = {"pvc.name": pvc, **{f"pvc.annotations['{key}']": value for key, value in annotations.items()}}
     secrets = {
         operation: (_expand(where, trusted), _expand(name, trusted | untrusted))
         for operation, (where, name) in options.secrets.items()

@@ -12,7 +12,7 @@ from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
 from cinderbank.runs import intents
 from cinderbank.runs.rules import transfer_step
-from cinderbank.runs.state import Memory, RunObserved, Transport, TransportChoice
+from cinderbank.runs.state import RunObserved, RunState, Transport, TransportChoice
 from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
 ENCRYPTED_OBSTACLE = "the Ceph transport is not used for volumes that Cinder encrypts"
@@ -23,9 +23,9 @@ _LIBRBD_FAILURES = frozenset({Retryable.default_reason, "InternalError", "NoProg
 
 def with_ceph_keys[L: RunObserved](o: L, context: ReconcileContext, obstacle: str, *, writes: bool) -> L:
     """Add the Ceph keys, or record why there are none. `obstacle`, if set, is why Ceph does not suit this run."""
-    memory = o.memory
+    state = o.state
     is_allowed = o.request.transport in (Transport.AUTO, Transport.CEPH)
-    if not is_allowed or memory.transport not in (None, Transport.CEPH) or memory.no_ceph or context.ceph is None:
+    if not is_allowed or state.transport not in (None, Transport.CEPH) or state.no_ceph or context.ceph is None:
         return o
     try:
         clusters = context.ceph(writes)
@@ -34,7 +34,7 @@ def with_ceph_keys[L: RunObserved](o: L, context: ReconcileContext, obstacle: st
     except Retryable:
         raise
     except CinderbankError as error:
-        return replace(o, memory=replace(memory, no_ceph=RunWarning(error.reason, error.message)))
+        return replace(o, state=replace(state, no_ceph=RunWarning(error.reason, error.message)))
     return replace(o, ceph=clusters)
 
 
@@ -45,7 +45,7 @@ def ceph_choice(o: RunObserved) -> TransportChoice | None:
         return TransportChoice(Transport.CEPH, reason, "the job accesses the data directly in Ceph")
     if not is_requested:
         return None
-    cause = o.memory.no_ceph or _NOT_CONFIGURED
+    cause = o.state.no_ceph or _NOT_CONFIGURED
     message = f"spec.transport is Ceph: {cause.message}. Or create a new object with transport Auto"
     raise Unsupported(message, reason=cause.reason)
 
@@ -56,17 +56,17 @@ class GiveUpCeph(Effect):
 
     cause: RunWarning
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.transfers.forget()
         context.records.event(self.cause.reason, self.cause.message, warning=True)
         for step in (intents.TRANSFER, intents.TRANSFER_ERRORS, intents.COMPARE, intents.WRITTEN):
-            memory = intents.drop(memory, step)
-        memory = intents.reset_tries(memory, intents.VOLUME)
-        return replace(memory, transport=None, transport_reason="", no_ceph=self.cause, furthest_bytes=None)
+            state = intents.drop(state, step)
+        state = intents.reset_tries(state, intents.VOLUME)
+        return replace(state, transport=None, transport_reason="", no_ceph=self.cause, furthest_bytes=None)
 
 
 def give_up_without_keys(o: RunObserved) -> GiveUpCeph | None:
-    return None if o.ceph else GiveUpCeph(o.memory.no_ceph or _NOT_CONFIGURED)
+    return None if o.ceph else GiveUpCeph(o.state.no_ceph or _NOT_CONFIGURED)
 
 
 def ceph_transfer_step(o: RunObserved) -> Step | None:

@@ -23,7 +23,7 @@ from cinderbank.runs.rules import (
     retry_transfer,
     wait_for_create,
 )
-from cinderbank.runs.state import Memory, RunObserved, TempResource, Transport, TransportChoice, required
+from cinderbank.runs.state import RunObserved, RunState, TempResource, Transport, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait, cinder_for
 from cinderbank.runs.wait_limits import worked_seconds
 
@@ -48,7 +48,7 @@ def with_attach_check[L: RunObserved](
     if (
         requested not in (Transport.AUTO, Transport.DEVICE)
         or seen.ceph
-        or seen.memory.no_device
+        or seen.state.no_device
         or context.devices is None
     ):
         return seen
@@ -59,7 +59,7 @@ def with_attach_check[L: RunObserved](
     except CinderbankError as error:
         if isinstance(error, Retryable) and (is_needed or requested is Transport.DEVICE):
             raise
-        return replace(seen, memory=replace(seen.memory, no_device=NoDevice(error.reason, error.message)))
+        return replace(seen, state=replace(seen.state, no_device=NoDevice(error.reason, error.message)))
     return replace(seen, can_attach=True)
 
 
@@ -68,12 +68,12 @@ def with_device[L: RunObserved](seen: L, context: ReconcileContext, key: str, va
     devices = context.devices
     if devices is None:
         return seen
-    memory = seen.memory
-    if memory.transport is Transport.DEVICE:
-        memory = replace(memory, nodes_project=memory.nodes_project or devices.other_project)
-    if memory.transport is Transport.DEVICE or intents.find(memory, intents.DEVICE):
-        seen = replace(seen, memory=memory, device=devices.observe())
-    if memory.nodes_project is None:
+    state = seen.state
+    if state.transport is Transport.DEVICE:
+        state = replace(state, nodes_project=state.nodes_project or devices.other_project)
+    if state.transport is Transport.DEVICE or intents.find(state, intents.DEVICE):
+        seen = replace(seen, state=state, device=devices.observe())
+    if state.nodes_project is None:
         return seen
     moved = {each.id: each for each in devices.cinder().volumes_tagged(key, value)}
     # A volume that came back between the two lists is in neither of them.
@@ -94,10 +94,10 @@ class GiveUpDevice(Step):
     reason: str
     message: str
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         context.records.event(self.reason, self.message, warning=True)
-        memory = intents.drop(intents.reset_tries(memory, intents.VOLUME), intents.TRANSFER)
-        return replace(memory, transport=None, transport_reason="", no_device=NoDevice(self.reason, self.message))
+        state = intents.drop(intents.reset_tries(state, intents.VOLUME), intents.TRANSFER)
+        return replace(state, transport=None, transport_reason="", no_device=NoDevice(self.reason, self.message))
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,24 +106,24 @@ class CreateDevice(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         try:
             required(context.devices).create(self.volume)
         except Permanent as error:
-            return GiveUpDevice(error.reason, error.message).perform(o, context, memory)
-        return memory
+            return GiveUpDevice(error.reason, error.message).perform(o, context, state)
+        return state
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteDevice(Effect):
     intent = "delete-device"
 
-    def begun[M: Memory](self, memory: M, now: datetime) -> M:
-        return intents.mark_begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # tries stays 1
+    def begun[M: RunState](self, state: M, now: datetime) -> M:
+        return intents.mark_begun(intents.drop(state, self.intent), self.intent, now, creates=False)  # tries stays 1
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         required(context.devices).delete()
-        return memory
+        return state
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +135,7 @@ class MoveVolume(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         comes_back = self.volume.id in o.moved
         receiver = context.cinder if comes_back else required(context.devices).cinder()
         try:
@@ -144,17 +144,17 @@ class MoveVolume(Effect):
             if comes_back or not (isinstance(error, Permanent | OverQuota) or error.reason == "RequestRefused"):
                 raise
             message = f"the volume cannot be moved into the project of the nodes: {error.message}"
-            memory = GiveUpDevice("VolumeTransferRefused", message).perform(o, context, memory)
-        return intents.mark_done(memory, self.intent)
+            state = GiveUpDevice("VolumeTransferRefused", message).perform(o, context, state)
+        return intents.mark_done(state, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
 class WithdrawOffer(Effect):
     volume: VolumeFacts
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         cinder_for(self.volume.id, o, context).withdraw_offer(self.volume.id)
-        return memory
+        return state
 
 
 def device_choice(o: RunObserved) -> TransportChoice | None:
@@ -172,7 +172,7 @@ def device_choice(o: RunObserved) -> TransportChoice | None:
 def no_device_cause(o: RunObserved) -> NoDevice:
     if o.request.transport not in (Transport.AUTO, Transport.DEVICE):
         return NoDevice("Requested", f"spec.transport is {o.request.transport}")
-    return o.memory.no_device or NoDevice("DevicesDisabled", "only an operator in a cluster can attach volumes")
+    return o.state.no_device or NoDevice("DevicesDisabled", "only an operator in a cluster can attach volumes")
 
 
 def ensure_device(o: RunObserved, volume: VolumeFacts) -> Device | Step:
@@ -190,7 +190,7 @@ def ensure_device(o: RunObserved, volume: VolumeFacts) -> Device | Step:
     if wait := wait_for_pv_deletion(o):  # a new one would have the same name
         is_late = age_seconds(o, DeleteDevice.intent) > limit.total_seconds()
         return GiveUpDevice("AttachFailed", wait.message) if is_late else wait
-    if o.memory.nodes_project is None or volume.id in o.moved:
+    if o.state.nodes_project is None or volume.id in o.moved:
         return CreateDevice(volume)
     if volume.encrypted:
         return GiveUpDevice("VolumeTransferRefused", ENCRYPTED_NOT_MOVED)
@@ -199,11 +199,11 @@ def ensure_device(o: RunObserved, volume: VolumeFacts) -> Device | Step:
 
 def _attach_timeout(o: RunObserved) -> timedelta:
     """Return spec.timeouts.attach, plus the time that repeating the work would take if a Job has had the device."""
-    memory = o.memory
-    has_run = memory.furthest_bytes or any(
-        intents.find(memory, each) for each in (intents.TRANSFER_OUTAGES, intents.WRITTEN)
+    state = o.state
+    has_run = state.furthest_bytes or any(
+        intents.find(state, each) for each in (intents.TRANSFER_OUTAGES, intents.WRITTEN)
     )
-    extra_seconds = min(worked_seconds(memory, o.now), MAX_REATTACH_SECONDS) if has_run else 0
+    extra_seconds = min(worked_seconds(state, o.now), MAX_REATTACH_SECONDS) if has_run else 0
     return o.request.timeouts.attach + timedelta(seconds=extra_seconds)
 
 
@@ -233,10 +233,10 @@ def detach(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
     failing driver keeps it for ever, but only tries to detach, so this waits for it at most `MAX_PV_WAIT_SECONDS`.
     """
     device, age = o.device, age_seconds(o, DeleteDevice.intent)
-    if device is not None and not (device.is_deleted and intents.find(o.memory, DeleteDevice.intent)):
+    if device is not None and not (device.is_deleted and intents.find(o.state, DeleteDevice.intent)):
         return end_transfer(o) or DeleteDevice()
     is_awaited = device is not None and age <= MAX_PV_WAIT_SECONDS
-    if (is_awaited or (device is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
+    if (is_awaited or (device is not None and o.state.transport is Transport.DEVICE)) and (step := end_transfer(o)):
         return step
     obstacles = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
     is_attached = any(each.status == "in-use" for each in volumes)
@@ -248,8 +248,8 @@ def detach(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
                 ". If this lasts, its node is down, the CSI driver fails, or another server has it: see"
                 " `kubectl get volumeattachments` and `openstack volume show`"
             )
-        if o.memory.no_device is not None:
-            message += f". The Device transport was abandoned: {o.memory.no_device.message}"
+        if o.state.no_device is not None:
+            message += f". The Device transport was abandoned: {o.state.no_device.message}"
         seconds = poll_seconds(age or age_seconds(o, intents.VOLUME))
         return Wait(max(seconds, DETACH_POLL_SECONDS) if is_attached else seconds, "Detaching", message)
     offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
@@ -258,7 +258,7 @@ def detach(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
 
 def clean_device(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
     """Return the next step to detach the volumes and delete those in the nodes' project, or None when that is done."""
-    if not (o.device or o.memory.nodes_project or intents.find(o.memory, intents.DEVICE)):
+    if not (o.device or o.state.nodes_project or intents.find(o.state, intents.DEVICE)):
         return None
     return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])
 

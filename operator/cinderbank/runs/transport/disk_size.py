@@ -13,10 +13,10 @@ MAX_EXTRA_DISK_BYTES = 64 * MIB
 reveals that Cinder has unpacked a disk image from inside the volume instead of copying the volume."""
 
 
-def is_plausible_size(volume_bytes: int, disk_bytes: int, most_extra_bytes: int = MAX_EXTRA_DISK_BYTES) -> bool:
+def is_plausible_size(volume_bytes: int, disk_bytes: int, max_extra_bytes: int = MAX_EXTRA_DISK_BYTES) -> bool:
     """Return True if a volume that has `volume_bytes` in Cinder may be a disk of `disk_bytes`."""
     extra_bytes = disk_bytes - volume_bytes
-    return 0 <= extra_bytes <= most_extra_bytes and extra_bytes % SECTOR_BYTES == 0
+    return 0 <= extra_bytes <= max_extra_bytes and extra_bytes % SECTOR_BYTES == 0
 
 
 def cinder_size_bytes(disk_bytes: int) -> int:

@@ -46,7 +46,7 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import Memory, RunObserved, Transport
+from cinderbank.runs.state import RunObserved, RunState, Transport
 from cinderbank.runs.steps import (
     DeleteImage,
     Effect,
@@ -84,9 +84,9 @@ class ImageUpload:
 class FallBackToVdi(FallBack):
     """Record the change too, so that the formats do not alternate for ever if both fail."""
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
-        memory = intents.mark_begun(memory, intents.RAW_REFUSED, o.now, creates=False)
-        return FallBack.perform(self, o, context, memory)
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
+        state = intents.mark_begun(state, intents.RAW_REFUSED, o.now, creates=False)
+        return FallBack.perform(self, o, context, state)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ class UploadToImage(Effect):
     image_name: str
     upload: ImageUpload
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         upload, disk_format = self.upload, self.upload.transport.disk_format
         try:
             new_id = context.cinder.upload_to_image(self.volume.id, image_name=self.image_name, disk_format=disk_format)
@@ -105,11 +105,11 @@ class UploadToImage(Effect):
             if not _is_format_error(error, self.volume) and _has_properties_to_remove(o, self.volume):
                 raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
             if upload.may_change_to_vdi and _is_format_named(error):
-                return FallBackToVdi(vdi_fallback(error.message)).perform(o, context, memory)
+                return FallBackToVdi(vdi_fallback(error.message)).perform(o, context, state)
             if not isinstance(error, Unsupported):
                 raise
-            return handle_refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
-        return intents.record_id(memory, self.intent, new_id)
+            return handle_refused_format(error, upload.asked, upload.transport).perform(o, context, state)
+        return intents.record_id(state, self.intent, new_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,11 +119,11 @@ class RemoveImageProperties(Effect):
     intent = "image-properties"
     volume: VolumeFacts
 
-    def perform[M: Memory](self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+    def perform[M: RunState](self, o: RunObserved, context: ReconcileContext, state: M) -> M:
         for key in self.volume.image_metadata:
             with suppress(Permanent):  # the next upload shows whether this one matters
                 context.cinder.delete_image_metadata(self.volume.id, [key])
-        return intents.record_id(memory, self.intent, self.volume.id)
+        return intents.record_id(state, self.intent, self.volume.id)
 
 
 def _is_format_error(error: CinderbankError, volume: VolumeFacts) -> bool:
@@ -138,7 +138,7 @@ def _is_format_named(error: CinderbankError) -> bool:
 
 
 def _has_properties_to_remove(o: RunObserved, volume: VolumeFacts) -> bool:
-    last = intents.find(o.memory, RemoveImageProperties.intent)
+    last = intents.find(o.state, RemoveImageProperties.intent)
     return bool(volume.image_metadata) and (
         last is None or (last.resource_id != volume.id and last.tries < MAX_REMOVAL_TRIES)
     )
@@ -195,10 +195,10 @@ def upload_step(o: RunObserved, create: UploadToImage) -> Step:
     volume, step = create.volume, create.upload.step
     if wait := wait_until_available(o, volume, step) or wait_for_create(o, step):
         return wait
-    if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
+    if intents.find(o.state, step) and _has_properties_to_remove(o, volume):
         return RemoveImageProperties(volume)
     error = _upload_error(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
-    if intents.made_something(o.memory, step) and (fallback := _format_fallback(o, create.upload)):
+    if intents.made_something(o.state, step) and (fallback := _format_fallback(o, create.upload)):
         return fallback
     return wait_before_retry(o, step, error) or create
 
@@ -207,7 +207,7 @@ def wait_until_available(o: RunObserved, volume: VolumeFacts, step: str) -> Wait
     """Return a wait while `step` keeps the volume busy, or None. Raise after spec.timeouts.image."""
     if volume.status == "available":
         return None
-    age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
+    age = age_seconds(o, step if intents.find(o.state, step) else intents.VOLUME)
     limit = o.request.timeouts.image
     if age > limit.total_seconds():
         raise timeout_error("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
@@ -261,10 +261,10 @@ def _reject_image(upload: ImageUpload, error: CinderbankError) -> FallBack:
 
 def _format_fallback(o: RunObserved, upload: ImageUpload) -> FallBack | None:
     """Return the change to the other format after a failed upload. None if not allowed, or a job has read an image."""
-    if intents.find(o.memory, upload.reader) is not None:
+    if intents.find(o.state, upload.reader) is not None:
         return None
     # A change of the format resets the tries, so the new format is always tried before the next change.
-    if intents.count_tries(o.memory, upload.step) <= min(upload.retries_before_fallback, o.request.retry_limit):
+    if intents.count_tries(o.state, upload.step) <= min(upload.retries_before_fallback, o.request.retry_limit):
         return None
     detail = f"Cinder created no {upload.transport.disk_format} image of the volume"
     if upload.may_change_to_vdi:
@@ -293,11 +293,11 @@ def _upload_error(o: RunObserved, upload: ImageUpload, detail: str) -> Cinderban
 
 def failed_uploads(o: RunObserved, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
     """Return the volumes whose upload has produced no usable image, each with `step`, to look up Cinder's messages."""
-    if not intents.made_something(o.memory, step) or any(image.status == "active" for image in images):
+    if not intents.made_something(o.state, step) or any(image.status == "active" for image in images):
         return []
     return [(v, step) for v in o.volumes if v.status not in UNUSABLE_VOLUME and v.status != "uploading"]
 
 
-def may_have_image(memory: Memory) -> bool:
+def may_have_image(state: RunState) -> bool:
     """Return False if Glance need not be queried: the transport is direct, and no image can appear late."""
-    return not memory.is_direct or intents.find(memory, intents.LOST + intents.IMAGE) is not None
+    return not state.is_direct or intents.find(state, intents.LOST + intents.IMAGE) is not None

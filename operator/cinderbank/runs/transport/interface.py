@@ -16,7 +16,7 @@ The first transport of a registry that accepts a backup or restore is chosen. On
 from collections.abc import Sequence
 from typing import Any, Protocol
 
-from cinderbank.runs.state import Memory, RunObserved, Transport
+from cinderbank.runs.state import RunObserved, RunState, Transport
 from cinderbank.runs.steps import ReconcileContext, Step
 
 
@@ -35,13 +35,13 @@ class RunTransport[L: RunObserved](Protocol):
         """Return the next step to delete what keeps the volumes busy, or None if this transport has left nothing."""
 
 
-def chosen_transport[T: RunTransport[Any]](transports: Sequence[T], memory: Memory) -> T:
+def chosen_transport[T: RunTransport[Any]](transports: Sequence[T], state: RunState) -> T:
     """Return the transport in use. For Glance, the status records the image format instead of its name."""
-    name = memory.transport if memory.is_direct else Transport.GLANCE
+    name = state.transport if state.is_direct else Transport.GLANCE
     return next(each for each in transports if name is each.NAME)
 
 
 def clean_up_abandoned[L: RunObserved](transports: Sequence[RunTransport[L]], o: L) -> Step | None:
     """Return the next clean-up step of the transports that may have been tried before the chosen one, or None."""
-    earlier = transports[: transports.index(chosen_transport(transports, o.memory))]
+    earlier = transports[: transports.index(chosen_transport(transports, o.state))]
     return next((step for each in earlier if (step := each.clean_up(o))), None)

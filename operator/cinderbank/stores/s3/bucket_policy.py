@@ -46,7 +46,7 @@ def access_policy(
         # An attacker could lock new objects for a century. Ceph lets an object's writer lock it, unless that is denied.
         limit = _statement("LimitLocks", "Deny", ["PutObjectRetention"], [f"{root}*"])
         if lock is not None:
-            max_days = str(lock.most_days + 1)  # one more for clocks and rounding
+            max_days = str(lock.max_days + 1)  # one more for clocks and rounding
             limit["Condition"] = {"NumericGreaterThan": {"s3:object-lock-remaining-retention-days": max_days}}
         statements.append(limit)
     principal_field = {"Principal": {"AWS": [principal]}} if principal else {}

@@ -29,9 +29,9 @@ class ReceivedRange(NamedTuple):
     size_bytes: int
 
 
-def split_object(size_bytes: int, most_ranges: int) -> list[ByteRange]:
+def split_object(size_bytes: int, max_ranges: int) -> list[ByteRange]:
     """Return at least one range. They have nearly equal sizes, and cover the object."""
-    count = max(1, min(most_ranges, size_bytes // MIN_RANGE_BYTES))
+    count = max(1, min(max_ranges, size_bytes // MIN_RANGE_BYTES))
     borders = [size_bytes * number // count for number in range(count + 1)]
     return [ByteRange(first, end) for first, end in pairwise(borders)]
 

@@ -68,7 +68,7 @@ def run_import(
         with send_heartbeats(partial(bank.heartbeat, backup_id)):
             manifest = _write_backup(_describe_backup(spec, disk.size_bytes, key, bank), disk, bank, meter)
         delete_journal(bank.store, key.session)
-        bank.seal(*key)
+        bank.commit(*key)
     except BaseException:
         _close_session(bank, key)
         raise
@@ -89,7 +89,7 @@ def _close_session(bank: StoredBank, key: CommitKey) -> None:
     """Discard the session, or complete its commit if it already has a commit record. Bank errors are only logged."""
     try:
         if state.has_ok_commit(bank.store, key):
-            bank.seal(*key)
+            bank.commit(*key)
             log.warning("backup %s was already committed", key.backup_id)
             return
         while not bank.discard(*key.session):

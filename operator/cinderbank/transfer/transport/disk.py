@@ -150,7 +150,7 @@ def map_chunks(
     disk_slots = _max_scan_reads(chunk_bytes) if is_scan else max_disk_accesses(chunk_bytes)
     skipped: Future[bool] = Future()
     skipped.set_result(False)
-    with reader.flight(min_chunks, disk_slots=disk_slots, downloads=not is_scan) as pool:
+    with reader.pool(min_chunks, disk_slots=disk_slots, downloads=not is_scan) as pool:
         for index, entry in chunks:
             is_skipped = skips_holes and entry is not None and entry.is_hole
             waiting.append((entry, skipped if is_skipped else pool.submit(work, index, entry)))

@@ -42,6 +42,11 @@ with tempfile.TemporaryDirectory() as folder:
         raise
     print(
         json.dumps(
-            {**life.promises.seen, "ticks": life.site.ticks, "watches": life.site.staleness.seen, "invariants": COUNTS}
+            {
+                **life.promises.seen,
+                "ticks": life.site.reconciliations,
+                "watches": life.site.staleness.seen,
+                "invariants": COUNTS,
+            }
         )
     )

@@ -17,7 +17,7 @@ from tests.simulation.invariants.expiry import EXPIRY, NO_BACKLOG
 from tests.simulation.invariants.one_team import asking_for
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.one_team.other_site import fail_over_and_back
-from tests.simulation.support.one_team.pvc_events import CLAIM_ACTS
+from tests.simulation.support.one_team.pvc_events import PVC_ACTS
 from tests.simulation.support.one_team.second_cluster import SecondCluster
 from tests.simulation.support.recovery_site import fail_over_to_a_standby
 from tests.simulation.support.team import DISKS, PODS, SITE
@@ -86,12 +86,12 @@ def _lose_and_restore(life, app):
     return {each: restored[each.content] for each in wanted}
 
 
-def restore_the_claims(life):
+def restore_the_pvcs(life):
     if not (restored := _lose_and_restore(life, "db")):
         return False
     life.team.scale(1)
     life.team.way_back = None
-    return life.promises.claims_have(restored)
+    return life.promises.pvcs_have(restored)
 
 
 def _restore_volumes(life, app):
@@ -198,8 +198,8 @@ def change_the_quota(life):
         return False
     sizes = sorted(each.volume.size_gib for each in life.team.disks.values())
     name = life.rng.choice(("gigabytes", "volumes", "snapshots"))
-    room = {"gigabytes": sizes[-2] + 2 * sizes[-1], "volumes": 1, "snapshots": 2}[name]
-    limit = FakeCinder(life.cloud).quota.used().get(name, 0) + room
+    space = {"gigabytes": sizes[-2] + 2 * sizes[-1], "volumes": 1, "snapshots": 2}[name]
+    limit = FakeCinder(life.cloud).quota.used().get(name, 0) + space
     life.cloud.quotas[""] = life.team.tight_quota = {name + life.rng.choice(("", "_ssd")): limit}
     return True
 
@@ -308,10 +308,10 @@ ACTS = (
     trigger_a_run,
     apply_a_policy_anew,
     apply_a_policy_that_adopts_and_expires,
-    *CLAIM_ACTS,
+    *PVC_ACTS,
     fail_over_and_back,
     fail_over_to_a_standby,
-    restore_the_claims,
+    restore_the_pvcs,
     restore_the_server,
     restore_by_name,
     change_the_key,

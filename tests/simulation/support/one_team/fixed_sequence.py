@@ -22,7 +22,7 @@ def tour(life):
     _have_troubles(life)
     life.play(0, ["fail_over_and_back", "fail_over_to_a_standby", *(each.__name__ for each in DISASTERS)])
     damage_the_newest_backup(life)
-    life.play(0, ["rebuild_with_reserved_volumes", "rebuild_with_claims_that_name_the_policy"])
+    life.play(0, ["rebuild_with_reserved_volumes", "rebuild_with_pvcs_that_name_the_policy"])
 
 
 def let_deleted_volumes_expire(life):
@@ -38,11 +38,11 @@ def fail_a_rollback(life):
     pvc_events.fail_to_roll_back(life, protect(life)[0], pvc_events.BY_LABEL)
 
 
-def a_quiet_night(life):
+def a_quiet_day(life):
     life.recover()
 
 
-STEPS = (let_deleted_volumes_expire, damage_the_newest_backup, fail_a_rollback, a_quiet_night)
+STEPS = (let_deleted_volumes_expire, damage_the_newest_backup, fail_a_rollback, a_quiet_day)
 """They can be named on the command line, like events."""
 
 

@@ -123,7 +123,7 @@ def fail_over_and_back(life):
     Then A is lost a second time, while B still has the PVCs of the first failover.
     """
     team, site = life.team, life.site
-    if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_claims:
+    if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_pvcs:
         return False
     if life.promises.needs_a_decision("db"):
         return False
@@ -154,7 +154,7 @@ def fail_over_and_back(life):
     done = run_despite_kills(life, "rollback", *BY_LABEL, "--delta", "--site=site-b")
     assert done.code == 0, f"failback: {done.text}"
     team.scale(1)
-    life.promises.claims_have(wanted)
+    life.promises.pvcs_have(wanted)
     newest, done = protect(life), site.command(*plan)
     planned = {row["backupID"] for row in json.loads(done.out)["plan"]}
     assert planned == {each.id for each in newest}, f"failback: the PVCs do not lead to A again. {done.text}"

@@ -11,10 +11,10 @@ from cinderbank.ports.jobs import RestoreTransfer
 from tests.simulation.invariants.expiry import NO_BACKLOG
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.jobs import JOB_SECONDS
-from tests.simulation.support.team import CLAIMS
+from tests.simulation.support.team import PVCS
 
 BY_LABEL = ("--selector", "app=db")
-BY_NAME = tuple(f"--pvc={name}" for name in CLAIMS)
+BY_NAME = tuple(f"--pvc={name}" for name in PVCS)
 ONE_RESTART = ["stop", "stop", "start", "start"]
 
 
@@ -31,7 +31,7 @@ def run_despite_kills(life, *words):
     return done
 
 
-def _swap(life, wanted, *words):
+def _rollback(life, wanted, *words):
     """Gives a command that must swap the volumes of both claims for the `wanted` data, and keep the old ones."""
     team, history = life.team, life.site.plane.history
     before = {disk: (disk.volume, team.reclaim_policy(disk)) for disk in team.of("db")}
@@ -39,7 +39,7 @@ def _swap(life, wanted, *words):
     history.clear()
     done = run_despite_kills(life, "rollback", *words)
     assert done.code == 0, f"swap: {done.text}"
-    life.promises.claims_have(wanted)
+    life.promises.pvcs_have(wanted)
     assert history == ONE_RESTART, f"swap: {history}"
     for disk, (_, policy) in before.items():
         team.kept.pop(disk.volume.id, None)
@@ -61,7 +61,7 @@ def roll_back(life):
     words = *life.rng.choice((BY_LABEL, BY_NAME)), *([] if is_newest else [_just_after(run)])
     if life.rng.random() < 0.3:
         fail_to_roll_back(life, life.rng.choice(run), words)
-    _swap(life, run, *words)
+    _rollback(life, run, *words)
     life.promises.seen["rolled back"] += 1
     return True
 
@@ -70,9 +70,9 @@ def fail_to_roll_back(life, backup, words):
     """The transfer of this backup fails when the other member of the set has long been ready to swap."""
 
     def state():
-        claims = [life.kube.get(pvc_path("team", name))["metadata"] for name in CLAIMS]
+        pvcs = [life.kube.get(pvc_path("team", name))["metadata"] for name in PVCS]
         volumes = [each["spec"] for each in life.kube.stored(persistent_volume_path())]
-        return claims, volumes, [*life.site.plane.history], {*life.cloud.volumes}
+        return pvcs, volumes, [*life.site.plane.history], {*life.cloud.volumes}
 
     jobs, before = life.site.jobs["transfer"], state()
     failure = JobFailed("DataCorrupt", "a chunk has another hash", retryable=False)
@@ -94,7 +94,7 @@ def undo_a_rollback(life):
     for number in range(life.rng.choice((1, 1, 2))):
         name, volumes = team.way_back
         which = life.rng.choice([[f"restore/{name}"], *([] if number else [BY_LABEL, BY_NAME])])
-        _swap(life, [team.as_it_is(disk, volume) for disk, volume in volumes.items()], "--undo", *which)
+        _rollback(life, [team.as_it_is(disk, volume) for disk, volume in volumes.items()], "--undo", *which)
         assert all(disk.volume is volume for disk, volume in volumes.items()), "swap: the undo gave other volumes"
     team.way_back = None
     life.promises.seen["undone"] += 1
@@ -106,7 +106,7 @@ def _lose_the_cluster(life, *, with_volumes):
     if life.promises.needs_a_decision("db"):
         return []
     wanted = life.promises.expected("db")
-    if not life.is_calm() or len(wanted) < len(CLAIMS) or life.team.are_behind_empty_ones(wanted):
+    if not life.is_calm() or len(wanted) < len(PVCS) or life.team.are_behind_empty_ones(wanted):
         return []
     team = life.team
     team.tidy_up()
@@ -122,7 +122,7 @@ def _lose_the_cluster(life, *, with_volumes):
 
 
 def _come_back(life, wanted):
-    life.promises.claims_have(wanted)
+    life.promises.pvcs_have(wanted)
     assert life.site.plane.history == ["start", "start"], f"rebuild: {life.site.plane.history}"
     life.promises.seen["rebuilt"] += 1
     return True
@@ -143,7 +143,7 @@ def rebuild_with_reserved_volumes(life):
     return _come_back(life, wanted)
 
 
-def rebuild_with_claims_that_name_the_policy(life):
+def rebuild_with_pvcs_that_name_the_policy(life):
     """At first the bank cannot be read. That must not count as an empty bank."""
     bank_id = life.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
     if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
@@ -181,7 +181,7 @@ def rebuild_with_empty_volumes(life):
     for _ in range(3):
         life.day(acts=0)
     life.promises.seen["empty"] += 1
-    _swap(life, runs[0], *BY_LABEL, _just_after(runs[0]))
+    _rollback(life, runs[0], *BY_LABEL, _just_after(runs[0]))
     team.way_back = None
     life.site.run(30 * MINUTE, may_doze=True)
     life.check("the run after the rollback lets the backups of the lost volumes expire")
@@ -189,10 +189,10 @@ def rebuild_with_empty_volumes(life):
     return True
 
 
-CLAIM_ACTS = (
+PVC_ACTS = (
     roll_back,
     undo_a_rollback,
     rebuild_with_reserved_volumes,
-    rebuild_with_claims_that_name_the_policy,
+    rebuild_with_pvcs_that_name_the_policy,
     rebuild_with_empty_volumes,
 )

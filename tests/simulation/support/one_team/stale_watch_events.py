@@ -67,7 +67,7 @@ def _read_only_unseen(life):
         _edit(life, "BackupBank", "main", accessMode="ReadWrite")
 
 
-def the_bank_turns_read_only_before_a_job(life):
+def the_bank_becomes_read_only_before_a_job(life):
     name = _start_backup(life)
     _run_until(life, lambda: life.cloud.images)
     with _read_only_unseen(life):
@@ -75,7 +75,7 @@ def the_bank_turns_read_only_before_a_job(life):
         assert _status(life, name)["backupID"] not in _transferred_ids(life), "fresh: a Job wrote to a read-only bank"
 
 
-def the_bank_turns_read_only_before_a_commit(life):
+def the_bank_becomes_read_only_before_a_commit(life):
     name = _start_backup(life)
     _run_until(life, lambda: _has_job(life, name))
     with _read_only_unseen(life):
@@ -83,7 +83,7 @@ def the_bank_turns_read_only_before_a_commit(life):
         assert _status(life, name)["backupID"] not in _stored_ids(life), "fresh: a read-only bank got a commit"
 
 
-def the_bank_turns_read_only_before_a_deletion(life):
+def the_bank_becomes_read_only_before_a_deletion(life):
     name = _start_backup(life)
     _edit(life, BACKUP, name, deletionPolicy="Delete")
     _run_until(life, lambda: _status(life, name).get("phase") == "Completed")
@@ -155,9 +155,9 @@ def objects_are_replaced_unseen(life):
 
 
 STALE_EVENTS = (
-    the_bank_turns_read_only_before_a_job,
-    the_bank_turns_read_only_before_a_commit,
-    the_bank_turns_read_only_before_a_deletion,
+    the_bank_becomes_read_only_before_a_job,
+    the_bank_becomes_read_only_before_a_commit,
+    the_bank_becomes_read_only_before_a_deletion,
     a_backup_is_canceled_unseen,
     the_newest_run_is_deleted_unseen,
     objects_are_replaced_unseen,

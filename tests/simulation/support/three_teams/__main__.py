@@ -37,4 +37,4 @@ with tempfile.TemporaryDirectory() as folder:
     except AssertionError:
         print(life.site.command("get", "-A").text)
         raise
-    print(json.dumps({"ticks": life.site.ticks, "watches": life.site.staleness.seen, "invariants": COUNTS}))
+    print(json.dumps({"ticks": life.site.reconciliations, "watches": life.site.staleness.seen, "invariants": COUNTS}))

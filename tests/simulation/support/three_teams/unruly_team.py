@@ -166,8 +166,8 @@ class UnrulyTeam:
     def chance(self, share):
         return self.rng.random() < share
 
-    def some(self, values, most):
-        return self.rng.sample(values, min(len(values), self.rng.randint(1, most)))
+    def some(self, values, maximum):
+        return self.rng.sample(values, min(len(values), self.rng.randint(1, maximum)))
 
     def new_name(self, prefix):
         self._count += 1

@@ -14,13 +14,13 @@ from cinderbank.facts import BackupCount, BackupId
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.object_store import MemoryStore
-from tests.unit.bank.catalog.test_listing import DIGEST, add, backup_id, tomb
+from tests.unit.bank.catalog.test_listing import DIGEST, add, backup_id, tombstone
 
-SEAL_BYTES = 100
+COMMIT_RECORD_BYTES = 100
 """What each backup of `test_catalog.add` has stored."""
 
 
-def seals_read(store: MemoryStore, since: int = 0) -> int:
+def commit_records_read(store: MemoryStore, since: int = 0) -> int:
     return sum(verb == "GET" and "/seals/" in key for verb, key in store.requests[since:])
 
 
@@ -34,12 +34,12 @@ def test_of_all_sites_and_of_ours() -> None:
     for number in (1, 2):
         add(store, "site-a", number)
     add(store, "site-b", 7)
-    tomb(store, "site-a", 2)
+    tombstone(store, "site-a", 2)
     add(store, "site-a", 3, CommitRecord(COMMIT_VOID, DIGEST, 0, 0))
     store.objects["sites/site-a/seals/readme.txt"] = b"?"
     found = count_backups(store, "site-a", BackupSizeCache())
-    assert found.all_sites == BackupCount(2, 2 * SEAL_BYTES, backup_id(7), None)
-    assert found.our_site == BackupCount(1, SEAL_BYTES, backup_id(1), None)
+    assert found.all_sites == BackupCount(2, 2 * COMMIT_RECORD_BYTES, backup_id(7), None)
+    assert found.our_site == BackupCount(1, COMMIT_RECORD_BYTES, backup_id(1), None)
 
 
 def test_the_newest_one_tells_of_when_it_is() -> None:
@@ -77,7 +77,7 @@ def test_a_newest_one_that_can_not_be_read_is_read_once_and_one_without_its_key_
     assert count_backups(store, SITE, sizes, keys).our_site.newest_snapshot_at == NOW
 
 
-def test_a_seal_is_read_once_and_the_manifest_of_the_newest() -> None:
+def test_a_commit_record_is_read_once_and_the_manifest_of_the_newest() -> None:
     store, sizes = MemoryStore(), BackupSizeCache()
     back_up(store, sample("tr"))
     first = count_backups(store, SITE, sizes)
@@ -97,11 +97,11 @@ def test_a_bank_of_many_is_counted_at_once_and_weighed_bit_by_bit(monkeypatch: p
         found = count_backups(store, SITE, sizes)
         assert found.all_sites.backups == 25
         # The newest one's, for its manifest, is read besides: it has none here.
-        assert seals_read(store, before) <= 10 + 1
+        assert commit_records_read(store, before) <= 10 + 1
         weighed.append(found.all_sites.stored_bytes)
-    assert weighed == [None, None, 25 * SEAL_BYTES, 25 * SEAL_BYTES]
-    tomb(store, SITE, 24)
-    assert count_backups(store, SITE, sizes).all_sites.stored_bytes == 24 * SEAL_BYTES
+    assert weighed == [None, None, 25 * COMMIT_RECORD_BYTES, 25 * COMMIT_RECORD_BYTES]
+    tombstone(store, SITE, 24)
+    assert count_backups(store, SITE, sizes).all_sites.stored_bytes == 24 * COMMIT_RECORD_BYTES
     assert len(sizes.known) == 24, "what is not there any more is forgotten"
 
 
@@ -114,7 +114,7 @@ def test_a_bank_that_does_not_end_is_not_listed_to_its_end(monkeypatch: pytest.M
     assert found.all_sites == BackupCount(20, None, None, None)
 
 
-def test_a_damaged_seal_is_a_backup_and_an_outage_is_none() -> None:
+def test_a_damaged_commit_record_is_a_backup_and_an_outage_is_none() -> None:
     store, sizes = MemoryStore(), BackupSizeCache()
     add(store, SITE, 1)
     store.objects[layout.commit_record(SITE, BackupId(backup_id(3)), VOLUME)] = b"not a seal"
@@ -140,8 +140,8 @@ def test_a_look_at_a_slow_store_goes_on_in_the_next_one(monkeypatch: pytest.Monk
     monkeypatch.setattr(store, "get", slow)
     known = []
     for _ in range(3):
-        found = count_backups(store, SITE, sizes, seals=TimedStore(store, clock.now, 20))
+        found = count_backups(store, SITE, sizes, commit_records=TimedStore(store, clock.now, 20))
         assert found.all_sites.backups == 50
         known.append(len(sizes.known))
     assert known == [20, 40, 50]
-    assert found.all_sites.stored_bytes == 50 * SEAL_BYTES
+    assert found.all_sites.stored_bytes == 50 * COMMIT_RECORD_BYTES

@@ -13,7 +13,7 @@ from cinderbank.facts import BackupSelector
 from tests.fakes.backups import back_up, bank_on, sample
 from tests.fakes.server_sets import choose_server_set
 from tests.unit.bank.catalog.test_search import BY_NAME, KEK, LATER, add, backup_id, chosen, minute, none, volume_of
-from tests.unit.bank.catalog.test_selector import BY_CLAIM, CSI, DAY, TAGS, A, B, C, bank_with, of, restored
+from tests.unit.bank.catalog.test_selector import BY_PVC, CSI, DAY, TAGS, A, B, C, bank_with, of, restored
 from tests.unit.cli.restore.test_newer_backups import site  # noqa: F401  a fixture
 
 D = volume_of(4)
@@ -39,7 +39,7 @@ def server_in(store, **wanted):
 def refusals(store):
     with pytest.raises(InvalidSpec) as raised:
         server_in(store)
-    found = [none(store, each) for each in (BY_NAME, BY_CLAIM)]
+    found = [none(store, each) for each in (BY_NAME, BY_PVC)]
     assert {each.reason for each in found} == {"SelectorAmbiguous"}
     [warned] = {
         *selector.divergence_warnings(from_bank.history_in_bank(bank_on(store, now=lambda: LATER), None)).values()
@@ -92,7 +92,7 @@ def test_diverged_volumes_are_refused_with_what_has_changed(history):
 def test_a_name_is_unambiguous(history):
     number, *volumes = SETTLED[history]
     store = bank_with(*volumes)
-    for found in (chosen(store, each) for each in (BY_NAME, BY_CLAIM)):
+    for found in (chosen(store, each) for each in (BY_NAME, BY_PVC)):
         assert found.backup_id == server_in(store) == backup_id(number)
         assert selector.DIVERGED not in [each.reason for each in found.warnings]
 
@@ -125,16 +125,16 @@ def test_a_restore_at_a_third_site_does_not_displace_a():
 def test_a_failback_into_a_recreated_namespace_settles_the_pvc_unless_the_old_one_goes_on():
     old, new = (TAGS | {lineage.NAMESPACE_UID_TAG: each} for each in "12")
     history = at("a", A, {10: 1, 50: 7}, tags=old), AT_B, at("a", C, {70: 3}, restored(60, B), tags=new)
-    assert chosen(bank_with(*history), BY_CLAIM).backup_id == backup_id(70)
-    assert none(bank_with(*history, at("a", A, {80: 8}, tags=old)), BY_CLAIM).reason == "SelectorAmbiguous"
+    assert chosen(bank_with(*history), BY_PVC).backup_id == backup_id(70)
+    assert none(bank_with(*history, at("a", A, {80: 8}, tags=old)), BY_PVC).reason == "SelectorAmbiguous"
 
 
 def test_with_one_site_name_a_rollback_does_not_displace_the_other_cluster():
     one, two, three = (TAGS | {lineage.NAMESPACE_UID_TAG: each} for each in "123")
     before = at("a", A, {10: 1}, tags=one), at("a", B, {30: 2}, restored(20), tags=two)
     rolled_back, rebuilt = (bank_with(*before, at("a", C, {70: 1}, restored(60), tags=each)) for each in (one, three))
-    assert "Choose with --tag" in none(rolled_back, BY_CLAIM).message
-    assert chosen(rebuilt, BY_CLAIM).backup_id == backup_id(70)
+    assert "Choose with --tag" in none(rolled_back, BY_PVC).message
+    assert chosen(rebuilt, BY_PVC).backup_id == backup_id(70)
 
 
 def test_two_projects_with_one_site_name_are_two_places():

@@ -21,12 +21,12 @@ from cinderbank.stores import mounts
 from cinderbank.stores.filesystem import FilesystemStore
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
 from tests.fakes.far_store import FarStore
-from tests.fakes.many_backups import numbered, seal_one
+from tests.fakes.many_backups import commit_one, numbered
 from tests.fakes.object_store import MemoryStore
 
 DIGEST = f"sha256:{'0' * 64}"
 OTHER_VOLUME = VolumeId("21111111-2222-4333-8444-555555555555")
-SEALED = CommitRecord("OK", DIGEST, 4096, 100)
+COMMITTED = CommitRecord("OK", DIGEST, 4096, 100)
 
 
 def backup_id(number: int) -> BackupId:
@@ -35,19 +35,19 @@ def backup_id(number: int) -> BackupId:
     return BackupId(f"{listing.first_id(moment)[:10]}{number:016d}")
 
 
-def bank_of(numbers: list[int], site: str = "site-a", **tombs: list[int]) -> MemoryStore:
+def bank_of(numbers: list[int], site: str = "site-a", **tombstones: list[int]) -> MemoryStore:
     store = MemoryStore()
     for number in numbers:
         add(store, site, number)
     return store
 
 
-def add(store: MemoryStore, site: str, number: int, seal: CommitRecord = SEALED) -> None:
+def add(store: MemoryStore, site: str, number: int, commit_record: CommitRecord = COMMITTED) -> None:
     volume = VOLUME if number % 2 else OTHER_VOLUME
-    store.put(layout.commit_record(site, backup_id(number), volume), seal.dump())
+    store.put(layout.commit_record(site, backup_id(number), volume), commit_record.dump())
 
 
-def tomb(store: MemoryStore, site: str, number: int) -> None:
+def tombstone(store: MemoryStore, site: str, number: int) -> None:
     store.put(layout.tombstone(site, backup_id(number)), Tombstone(VOLUME).dump())
 
 
@@ -57,17 +57,19 @@ def tomb(store: MemoryStore, site: str, number: int) -> None:
     st.integers(-1, 41),
     st.integers(-1, 41),
 )
-def test_seals_minus_tombs_within_times(
-    seals: list[tuple[str, int]], tombs: list[tuple[str, int]], since: int, until: int
+def test_commit_records_minus_tombstones_within_times(
+    commit_records: list[tuple[str, int]], tombstones: list[tuple[str, int]], since: int, until: int
 ) -> None:
     store = MemoryStore()
-    for site, number in seals:
+    for site, number in commit_records:
         add(store, site, number)
-    for site, number in tombs:
-        tomb(store, site, number)
+    for site, number in tombstones:
+        tombstone(store, site, number)
     wanted = BackupFilter(since=NOW + timedelta(seconds=since), until=NOW + timedelta(seconds=until))
     found = [(e.site, e.backup_id) for e in listing.list_oldest_first(store, wanted)]
-    expected = {(site, backup_id(number)) for site, number in set(seals) - set(tombs) if since <= number < until}
+    expected = {
+        (site, backup_id(number)) for site, number in set(commit_records) - set(tombstones) if since <= number < until
+    }
     assert set(found) == expected
     assert len(found) == len(expected)
     assert [i for _, i in found] == sorted(i for _, i in found)
@@ -95,7 +97,7 @@ def test_an_entry_says_when_and_how_much() -> None:
     assert listing.begun_at(backup_id(7)) == NOW + timedelta(seconds=7)
 
 
-def test_void_and_unreadable_seals_hide_nothing() -> None:
+def test_void_and_unreadable_commit_records_hide_nothing() -> None:
     store = bank_of([1])
     add(store, "site-a", 2, CommitRecord("VOID", DIGEST, 0, 0))
     store.put(layout.commit_record("site-a", backup_id(3), VOLUME), b"{")
@@ -126,7 +128,7 @@ def test_the_first_rows_cost_no_more_than_they_need() -> None:
 def test_commit_records_are_read_in_parallel() -> None:
     store, count = FarStore(), 320
     for number in range(count):
-        seal_one(store, numbered(number))
+        commit_one(store, numbered(number))
     for read in (lambda: list(listing.list_oldest_first(store)), lambda: listing.list_newest_first(store, count)):
         cost = store.cost(read)
         assert count < cost.requests < count + 10

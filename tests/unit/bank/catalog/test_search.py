@@ -54,8 +54,8 @@ def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = 
     )
     body = manifests.dump(manifest)
     store.put(layout.manifest(site, found, volume), body)
-    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
-    store.put(layout.commit_record(site, found, volume), seal.dump())
+    commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.put(layout.commit_record(site, found, volume), commit_record.dump())
     return found
 
 
@@ -214,8 +214,8 @@ def test_a_manifest_that_no_honest_writer_makes_is_not_read(store: MemoryStore) 
     key = layout.manifest("site-a", backup_id(5), VOLUME)
     body = store.objects[key] + b" " * state.MAX_CATALOG_MANIFEST_BYTES
     store.objects[key] = body
-    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
-    store.objects[layout.commit_record("site-a", backup_id(5), VOLUME)] = seal.dump()
+    commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.objects[layout.commit_record("site-a", backup_id(5), VOLUME)] = commit_record.dump()
     assert chosen(store, BY_ID).backup_id == backup_id(3)
 
 
@@ -275,9 +275,7 @@ def _hostile() -> Iterator[tuple[str, bytes]]:
 
 @pytest.mark.parametrize("body", [b for _, b in _hostile()], ids=[name for name, _ in _hostile()])
 @pytest.mark.parametrize("selector", [BY_ID, BY_NAME])
-def test_hostile_manifests_are_passed_over_and_counted(
-    store: MemoryStore, selector: BackupSelector, body: bytes
-) -> None:
+def test_hostile_manifests_are_skipped_and_counted(store: MemoryStore, selector: BackupSelector, body: bytes) -> None:
     add(store, 7)
     store.objects[layout.manifest("site-a", backup_id(7), VOLUME)] = body
     found = chosen(store, selector)
@@ -286,7 +284,7 @@ def test_hostile_manifests_are_passed_over_and_counted(
     assert len(found.message) < 1500
 
 
-def test_a_manifest_that_was_changed_after_its_seal_is_none(store: MemoryStore) -> None:
+def test_a_manifest_that_was_changed_after_its_commit_record_is_none(store: MemoryStore) -> None:
     key = layout.manifest("site-a", backup_id(5), VOLUME)
     store.objects[key] = store.objects[key].replace(b'"nightly"', b'"weekly!"')
     assert chosen(store, BY_ID).backup_id == backup_id(3)

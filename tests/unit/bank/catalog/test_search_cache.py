@@ -20,14 +20,14 @@ from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, BackupSelector, PointKey, SelectedBackup, SelectionFailure
 from cinderbank.ports.bank import CatalogFilter
 from tests.fakes.backups import NOW, SITE
-from tests.fakes.large_bank import RUN, LargeBank, claim_tags, volume_id
-from tests.fakes.many_backups import BANK_ID, seal_one
+from tests.fakes.large_bank import RUN, LargeBank, pvc_tags, volume_id
+from tests.fakes.many_backups import BANK_ID, commit_one
 from tests.sweeps import sample_and_all
 
 BY_ID = BackupSelector(site=SITE, volume_id=volume_id(7))
 BY_NAME = BackupSelector(volume_name="vol-7")
-BY_CLAIM = BackupSelector(tags=claim_tags(7))
-every_selector = pytest.mark.parametrize("selector", [BY_ID, BY_NAME, BY_CLAIM], ids=["id", "name", "claim"])
+BY_PVC = BackupSelector(tags=pvc_tags(7))
+every_selector = pytest.mark.parametrize("selector", [BY_ID, BY_NAME, BY_PVC], ids=["id", "name", "claim"])
 
 
 class SearchedBank:
@@ -52,7 +52,7 @@ class SearchedBank:
 
     def add(self, volume: int, begun_before: timedelta, named: int = 7, **about: Any) -> PointKey:
         key = PointKey(SITE, BackupId(listing.first_id(self.store.now - begun_before)), volume_id(volume))
-        seal_one(self.store, key, volume_name=f"vol-{named}", tags=claim_tags(named), **about)
+        commit_one(self.store, key, volume_name=f"vol-{named}", tags=pvc_tags(named), **about)
         return key
 
 
@@ -71,18 +71,18 @@ def world(monkeypatch: pytest.MonkeyPatch) -> SearchedBank:
 def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: int, divisor: int) -> None:
     volumes = max(3, volumes // divisor)
     world = SearchedBank(100_000 // divisor, volumes)
-    name, claim = BackupSelector(volume_name="vol-2"), BackupSelector(tags=claim_tags(2))
+    name, pvc = BackupSelector(volume_name="vol-2"), BackupSelector(tags=pvc_tags(2))
     found = world.chosen(name)
     assert (found.backup_id, found.warnings) == (world.store.newest(2).backup_id, ())
     assert world.store.requests["GET"] <= volumes + 3
     assert world.store.requests["LIST"] <= 250
-    for selector in (name, claim, BackupSelector(volume_id=volume_id(2))):
+    for selector in (name, pvc, BackupSelector(volume_id=volume_id(2))):
         assert world.chosen(selector).backup_id == found.backup_id
         assert world.store.requests["GET"] <= 5
         then = world.chosen(replace(selector, as_of=NOW + 10.5 * RUN))
         assert (then.snapshot_at, then.warnings) == (NOW + 10 * RUN, ())
         assert world.store.requests["GET"] <= 2 * volumes + 5
-    assert world.refusal(BackupSelector(tags=claim_tags(-1))) == "NoBackupFits"
+    assert world.refusal(BackupSelector(tags=pvc_tags(-1))) == "NoBackupFits"
 
 
 def test_ranges_list_each_backup_once(world: SearchedBank) -> None:
@@ -132,9 +132,7 @@ def test_a_deleted_backup_is_not_chosen(world: SearchedBank, selector: BackupSel
 
 @every_selector
 @pytest.mark.parametrize("how", ["manifest", "lost", "report"])
-def test_a_damaged_backup_is_passed_over_with_a_warning(
-    world: SearchedBank, selector: BackupSelector, how: str
-) -> None:
+def test_a_damaged_backup_is_skipped_with_a_warning(world: SearchedBank, selector: BackupSelector, how: str) -> None:
     key = world.store.newest(7)
     if how == "manifest":
         redundancy.put(world.store, layout.manifest(*key), b"{")
@@ -150,7 +148,7 @@ def test_a_damaged_backup_is_passed_over_with_a_warning(
     ]
 
 
-@pytest.mark.parametrize("selector", [BY_NAME, BY_CLAIM], ids=["name", "claim"])
+@pytest.mark.parametrize("selector", [BY_NAME, BY_PVC], ids=["name", "claim"])
 @pytest.mark.parametrize("seen_by", ["its id", "its intent", "a new listing"])
 def test_another_volume_that_takes_the_name_is_noticed(
     world: SearchedBank, selector: BackupSelector, seen_by: str
@@ -170,7 +168,7 @@ def test_another_volume_that_takes_the_name_is_noticed(
 def test_manifests_of_many_volumes_are_kept_even_if_the_listing_is_short() -> None:
     world = SearchedBank(200, 200)
     world.chosen(BY_NAME)
-    assert "as listed at" not in world.chosen(BY_CLAIM).message
+    assert "as listed at" not in world.chosen(BY_PVC).message
     assert world.store.requests["GET"] == 2
 
 
@@ -191,18 +189,18 @@ def test_a_volume_that_has_lost_its_name_is_noticed(world: SearchedBank) -> None
 
 def test_other_tags_are_not_taken_from_what_is_kept(world: SearchedBank) -> None:
     key = PointKey(SITE, BackupId(listing.first_id(world.store.now)), volume_id(7))
-    seal_one(world.store, key, volume_name="vol-7", tags={"app": "db"})
+    commit_one(world.store, key, volume_name="vol-7", tags={"app": "db"})
     world.chosen(BY_NAME)
     assert world.chosen(replace(BY_NAME, tags={"app": "db"})).backup_id == key.backup_id
 
 
-def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
+def test_a_volume_that_has_left_the_pvc_is_found_among_too_many(
     world: SearchedBank, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_MANIFESTS", 20)
     world.add(7, timedelta(minutes=1), named=77)
-    assert world.chosen(BY_CLAIM).backup_id == world.store.newest(7).backup_id
-    assert world.refusal(BackupSelector(tags=claim_tags(-1))) == "NoBackupFits"
+    assert world.chosen(BY_PVC).backup_id == world.store.newest(7).backup_id
+    assert world.refusal(BackupSelector(tags=pvc_tags(-1))) == "NoBackupFits"
     assert world.bank.doubt_about(("shop", "data-7"), BANK_ID)
     assert world.bank.doubt_about(("shop", "new"), BANK_ID) == ""
 
@@ -227,6 +225,6 @@ def test_all_volumes_are_listed_with_their_newest_backups(world: SearchedBank) -
 def test_the_dry_runs_of_a_small_bank_share_its_manifests() -> None:
     world = SearchedBank(backups=50, volumes=50)
     for volume in range(3):
-        found = world.chosen(BackupSelector(tags=claim_tags(volume), with_history=True))
+        found = world.chosen(BackupSelector(tags=pvc_tags(volume), with_history=True))
         assert found.backup_id == world.store.newest(volume).backup_id
     assert world.store.requests["GET"] <= 6

@@ -38,7 +38,7 @@ TAGS = {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: "data"}
 CSI = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"}
 UNBOUND = {lineage.UNBOUND_TAG: "true"}
 ONLY_UID = {lineage.RESTORE_UID: READER}
-BY_CLAIM = BackupSelector(tags=TAGS)
+BY_PVC = BackupSelector(tags=TAGS)
 
 
 def restored(at, source=A, origin=A):
@@ -59,31 +59,31 @@ def bank_with(*volumes):
 
 
 F, P, S = selector.RESTORED_FOLLOWED, selector.NEWER_SKIPPED, selector.VOLUME_SUPERSEDED
-INTO_CLAIM = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
+INTO_PVC = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
 TRIAL = CSI | {lineage.CSI_PVC_NAME: "trial"} | restored(20)
 HISTORIES = {
-    "claim only in the metadata": (BY_CLAIM, 20, [], of(A, [10], CSI, tags=TAGS), of(A, [20], CSI)),
-    "claim restored": (BY_CLAIM, 30, [], of(A, [10], CSI), INTO_CLAIM),
-    "claim before its restore": (replace(BY_CLAIM, as_of=minute(25)), 10, [], of(A, [10], CSI), INTO_CLAIM),
-    "claim restored by a release": (BY_CLAIM, 30, [], of(A, [10], tags=TAGS), of(B, [30], ONLY_UID, "r", tags=TAGS)),
-    "twice by a release": (BY_CLAIM, 50, [], of(A, [10], CSI), of(B, [30], CSI | ONLY_UID), of(C, [50], CSI | ONLY_UID)),
-    "middle volume pruned": (BY_CLAIM, 50, [], of(A, [10], CSI), of(C, [50], CSI | restored(40, B))),
-    "old volume retained": (BY_CLAIM, 30, [], of(A, [10], CSI), of(A, [40], CSI, tags=UNBOUND), INTO_CLAIM),
-    "retained with stale metadata": (BY_CLAIM, 30, [P], of(A, [10, 40], CSI), INTO_CLAIM),
-    "old volume bound again": (BY_CLAIM, 40, [], of(A, [10, 40], CSI, tags=TAGS), INTO_CLAIM),
-    "claim deleted": (BY_CLAIM, 10, [P], of(A, [5, 10], CSI), of(A, [40], CSI, tags=UNBOUND)),
-    "static volume": (BY_CLAIM, 10, [P], of(A, [10], tags=TAGS), of(A, [40])),
-    "trial bound to the claim for a while": (BY_CLAIM, 30, [P, P], of(A, [10], CSI), of(B, [25], TRIAL), of(B, [30], TRIAL, tags=TAGS), of(B, [40, 50], TRIAL)),
-    "claim created anew": (BY_CLAIM, None, [], of(A, [10], CSI), of(C, [15], CSI, tags=TAGS)),
-    "anew, old one retained": (BY_CLAIM, None, [], of(A, [5, 10], CSI), of(A, [12, 16], CSI, tags=UNBOUND), of(C, [15], CSI)),
-    "anew, old one long retained": (BY_CLAIM, None, [], of(A, [1], CSI), of(A, [2, 3, 4], CSI, tags=UNBOUND), of(C, [15], CSI)),
-    "anew, then restored": (BY_CLAIM, 30, [F], of(A, [10], CSI), of(C, [15], CSI, tags=TAGS), INTO_CLAIM),
-    "claim moved to a site": (BY_CLAIM, 30, [F], of(A, [10], CSI), of(B, [30], CSI | restored(20), site="b")),
-    "claim copied to a site": (BY_CLAIM, None, [], of(A, [10, 29], CSI), of(B, [30], CSI | restored(20), site="b")),
-    "old name of a claim's volume": (BY_NAME, 30, [F], of(A, [10], CSI), INTO_CLAIM),
-    "old name, retained": (BY_NAME, 30, [F, P], of(A, [10], CSI), of(A, [40], CSI, tags=UNBOUND), INTO_CLAIM),
+    "claim only in the metadata": (BY_PVC, 20, [], of(A, [10], CSI, tags=TAGS), of(A, [20], CSI)),
+    "claim restored": (BY_PVC, 30, [], of(A, [10], CSI), INTO_PVC),
+    "claim before its restore": (replace(BY_PVC, as_of=minute(25)), 10, [], of(A, [10], CSI), INTO_PVC),
+    "claim restored by a release": (BY_PVC, 30, [], of(A, [10], tags=TAGS), of(B, [30], ONLY_UID, "r", tags=TAGS)),
+    "twice by a release": (BY_PVC, 50, [], of(A, [10], CSI), of(B, [30], CSI | ONLY_UID), of(C, [50], CSI | ONLY_UID)),
+    "middle volume pruned": (BY_PVC, 50, [], of(A, [10], CSI), of(C, [50], CSI | restored(40, B))),
+    "old volume retained": (BY_PVC, 30, [], of(A, [10], CSI), of(A, [40], CSI, tags=UNBOUND), INTO_PVC),
+    "retained with stale metadata": (BY_PVC, 30, [P], of(A, [10, 40], CSI), INTO_PVC),
+    "old volume bound again": (BY_PVC, 40, [], of(A, [10, 40], CSI, tags=TAGS), INTO_PVC),
+    "claim deleted": (BY_PVC, 10, [P], of(A, [5, 10], CSI), of(A, [40], CSI, tags=UNBOUND)),
+    "static volume": (BY_PVC, 10, [P], of(A, [10], tags=TAGS), of(A, [40])),
+    "trial bound to the claim for a while": (BY_PVC, 30, [P, P], of(A, [10], CSI), of(B, [25], TRIAL), of(B, [30], TRIAL, tags=TAGS), of(B, [40, 50], TRIAL)),
+    "claim created anew": (BY_PVC, None, [], of(A, [10], CSI), of(C, [15], CSI, tags=TAGS)),
+    "anew, old one retained": (BY_PVC, None, [], of(A, [5, 10], CSI), of(A, [12, 16], CSI, tags=UNBOUND), of(C, [15], CSI)),
+    "anew, old one long retained": (BY_PVC, None, [], of(A, [1], CSI), of(A, [2, 3, 4], CSI, tags=UNBOUND), of(C, [15], CSI)),
+    "anew, then restored": (BY_PVC, 30, [F], of(A, [10], CSI), of(C, [15], CSI, tags=TAGS), INTO_PVC),
+    "claim moved to a site": (BY_PVC, 30, [F], of(A, [10], CSI), of(B, [30], CSI | restored(20), site="b")),
+    "claim copied to a site": (BY_PVC, None, [], of(A, [10, 29], CSI), of(B, [30], CSI | restored(20), site="b")),
+    "old name of a claim's volume": (BY_NAME, 30, [F], of(A, [10], CSI), INTO_PVC),
+    "old name, retained": (BY_NAME, 30, [F, P], of(A, [10], CSI), of(A, [40], CSI, tags=UNBOUND), INTO_PVC),
     "old name, release": (BY_NAME, 30, [F], of(A, [10], CSI), of(B, [30], CSI | ONLY_UID, "restored-b")),
-    "an id is not followed": (BY_ID, 10, [], of(A, [10], CSI), INTO_CLAIM),
+    "an id is not followed": (BY_ID, 10, [], of(A, [10], CSI), INTO_PVC),
     "rolled back twice": (BY_NAME, 50, [F], of(A, [10]), of(B, [30], restored(20)), of(C, [50], restored(40))),
     "release, then today": (BY_NAME, 50, [F], of(A, [10]), of(B, [30], ONLY_UID), of(C, [50], restored(40, B, B))),
     "side copy": (BY_NAME, None, [], of(A, [10, 29]), of(B, [30], restored(20))),
@@ -111,11 +111,11 @@ def test_what_a_selector_means(history):
         assert (found.backup_id, [each.reason for each in found.warnings]) == (backup_id(number), reasons)
 
 
-def test_a_claim_is_found_after_months_of_backups_of_many():
+def test_a_pvc_is_found_after_months_of_backups_of_many():
     others = [{}, *(CSI | {lineage.CSI_PVC_NAME: f"other-{number}"} for number in range(28))]
     store = bank_with(*(of(volume_of(n), range(n, 2700, 30), each) for n, each in enumerate([CSI, *others])))
     store.requests.clear()
-    found = chosen(store, BY_CLAIM)
+    found = chosen(store, BY_PVC)
     assert (found.backup_id, found.warnings) == (backup_id(2670), ())
     assert sum(key.endswith("/manifest") for _, key in store.requests) == 31
 
@@ -126,7 +126,7 @@ def test_each_newer_backup_is_named_with_its_reason():
     for number, volume in ((5, A), (40, B), (50, B)):
         store.objects[layout.manifest("site-a", backup_id(number), volume)] = b"{"
     store.put(layout.commit_record("site-a", backup_id(50), B), CommitRecord("VOID", "sha256:" + "0" * 64, 0, 0).dump())
-    found = chosen(store, BY_CLAIM)
+    found = chosen(store, BY_PVC)
     unreadable, spoiled = (each.message for each in found.warnings)
     assert found.backup_id == backup_id(10)
     assert backup_id(40) in unreadable and "DataCorrupt" in unreadable
@@ -150,7 +150,7 @@ def test_an_unverified_backup_is_named():
 
 def test_a_limit_that_may_hide_a_newer_backup_is_told(monkeypatch):
     monkeypatch.setattr(search, "MAX_MANIFESTS", 5)
-    found = chosen(bank_with(of(A, [1], CSI), of(B, range(10, 20))), BY_CLAIM)
+    found = chosen(bank_with(of(A, [1], CSI), of(B, range(10, 20))), BY_PVC)
     assert [each.reason for each in found.warnings] == [selector.NOT_ALL_SEARCHED]
 
 
@@ -161,7 +161,7 @@ def with_locked(*volumes):
     return store
 
 
-@pytest.mark.parametrize("selector", [BY_ID, BY_NAME, BY_CLAIM])
+@pytest.mark.parametrize("selector", [BY_ID, BY_NAME, BY_PVC])
 @pytest.mark.parametrize(
     ("keks", "reason"), [((), "BankKeyMissing"), ((KeyEncryptionKey(bytes(range(1, 33))),), "BankKeyWrong")]
 )
@@ -204,14 +204,14 @@ def test_a_plain_backup_in_an_encrypted_bank_is_named():
 
 
 def test_only_replaced_volumes_count_as_superseded():
-    store = bank_with(of(A, [10], CSI), INTO_CLAIM, of(C, [40]))
+    store = bank_with(of(A, [10], CSI), INTO_PVC, of(C, [40]))
     rows, _ = from_bank.sample_bank(bank_on(store, now=lambda: LATER), 9, None)
     found = selector.superseded_warnings(rows)
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
 
 
-def test_a_recovery_point_shows_its_claim_and_one_of_a_release_is_read_again():
+def test_a_recovery_point_shows_its_pvc_and_one_of_a_release_is_read_again():
     about = bank_on(bank_with(of(A, [10], CSI))).find(backup_id(10))
     status = point_status(ReadableBackup(about, False), False, None, 1, LATER)
     raw = {"metadata": {"name": "p", "uid": "u"}, "status": status}

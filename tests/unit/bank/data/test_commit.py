@@ -79,22 +79,22 @@ def _write(store: MemoryStore, attempt: int) -> None:
 
 
 def _back_up(store: MemoryStore, attempt: int = 1) -> str:
-    if not bank_on(store).observe(SITE, BACKUP).sealed:
+    if not bank_on(store).observe(SITE, BACKUP).committed:
         _write(store, attempt)
-    return bank_on(store).seal(SITE, BACKUP, VOLUME)
+    return bank_on(store).commit(SITE, BACKUP, VOLUME)
 
 
-def test_a_backup_that_crashes_anywhere_is_whole_or_none_and_the_next_run_finishes() -> None:
+def test_a_backup_that_crashes_anywhere_is_intact_or_none_and_the_next_run_finishes() -> None:
     crashed = _every_crash(lambda store: None, _back_up)
     assert len(crashed) > 40
     for store in crashed:
         bank = bank_on(store)
         found = bank.find(BACKUP)
-        sealed = any(key.startswith("sites/site-a/seals/") for key in store.objects)
-        assert (found is not None) == sealed
+        committed = any(key.startswith("sites/site-a/seals/") for key in store.objects)
+        assert (found is not None) == committed
         digest = _back_up(store, attempt=2)
         facts = bank.observe(SITE, BACKUP)
-        assert facts.sealed
+        assert facts.committed
         assert facts.manifest
         assert not facts.intent
         assert facts.manifest_digest == digest
@@ -143,46 +143,46 @@ def test_a_request_that_was_carried_out_and_had_no_answer(verb: str) -> None:
     _write(store, 1)
     store.fail_next(verb, when="after")
     with pytest.raises(Unavailable):
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
-    digest = bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
+    digest = bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert bank_on(store).observe(SITE, BACKUP).manifest_digest == digest
 
 
-def test_a_broken_session_is_never_sealed() -> None:
+def test_a_broken_session_is_never_committed() -> None:
     store = MemoryStore()
     _write(store, 1)
     del store.objects[layout.intent(SITE, BACKUP)]
     with pytest.raises(SourceGone) as caught:
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert caught.value.reason == "SessionBroken"
     assert bank_on(store).find(BACKUP) is None
 
 
-def test_a_seal_that_sleeps_while_the_session_is_discarded_fails() -> None:
+def test_a_commit_record_that_sleeps_while_the_session_is_discarded_fails() -> None:
     store = MemoryStore()
     _write(store, 1)
-    seal = layout.commit_record(SITE, BACKUP, VOLUME)
+    commit_record = layout.commit_record(SITE, BACKUP, VOLUME)
 
     def discard_meanwhile(count: int, verb: str, key: str) -> None:
-        if (verb, key) == ("PUT", seal):
+        if (verb, key) == ("PUT", commit_record):
             _calm(store)
             bank_on(store).discard(SITE, BACKUP)
 
     store.before_request = discard_meanwhile
     with pytest.raises(SourceGone):
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert bank_on(store).find(BACKUP) is None
     assert bank_on(store).discard(SITE, BACKUP)
     _assert_free(store)
 
 
-def test_a_session_that_is_being_discarded_gets_no_seal() -> None:
+def test_a_session_that_is_being_discarded_gets_no_commit_record() -> None:
     """The discard has looked for a manifest too early, and sleeps before it deletes the intent."""
     store = MemoryStore()
     _write(store, 1)
     store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME, TombstoneCause.DISCARDED).dump())
     with pytest.raises(SourceGone):
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert layout.commit_record(SITE, BACKUP, VOLUME) not in store.objects
 
 
@@ -196,7 +196,7 @@ def test_a_closed_session_is_not_opened_again() -> None:
         bank.open_session(SITE, BACKUP, VOLUME)
 
 
-def test_a_seal_of_another_manifest_is_corrupt() -> None:
+def test_a_commit_record_of_another_manifest_is_corrupt() -> None:
     store = MemoryStore()
     bank = back_up(store, CONTENT)
     bank.open()
@@ -209,7 +209,7 @@ def test_a_seal_of_another_manifest_is_corrupt() -> None:
     with pytest.raises(DataCorrupt):
         bank.find(BACKUP)
     with pytest.raises(DataCorrupt):
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
 
 
 def test_a_manifest_of_another_backup_is_corrupt() -> None:
@@ -222,20 +222,20 @@ def test_a_manifest_of_another_backup_is_corrupt() -> None:
         bank.find(BACKUP)
 
 
-def test_a_voided_session_is_broken_and_its_seal_stays() -> None:
+def test_a_voided_session_is_broken_and_its_commit_record_stays() -> None:
     store = MemoryStore()
     _write(store, 1)
-    seal = layout.commit_record(SITE, BACKUP, VOLUME)
-    store.put(seal, VOID_RECORD.dump())
+    commit_record = layout.commit_record(SITE, BACKUP, VOLUME)
+    store.put(commit_record, VOID_RECORD.dump())
     with pytest.raises(SourceGone, match=f"{BACKUP}.*garbage collection") as broken:
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert broken.value.reason == "SessionBroken"
     assert bank_on(store).discard(SITE, BACKUP)
-    assert seal in store.objects
+    assert commit_record in store.objects
     assert bank_on(store).find(BACKUP) is None
 
 
-def test_sealed_ones_are_not_discarded_and_unknown_ones_are_gone() -> None:
+def test_committed_ones_are_not_discarded_and_unknown_ones_are_gone() -> None:
     bank = back_up(MemoryStore(), CONTENT)
     with pytest.raises(BrokenInvariant):
         bank.discard(SITE, BACKUP)
@@ -260,15 +260,18 @@ def test_deletion_takes_bounded_steps_and_spares_foreign_keys(monkeypatch: pytes
     _assert_free(store)
 
 
-def test_a_pinned_backup_is_tombed_and_its_data_left_alone() -> None:
+def test_a_pinned_backup_is_tombstoned_and_its_data_left_alone() -> None:
     store = MemoryStore()
     bank = back_up(store, CONTENT)
     bank_on(store, "site-b").pin(SITE, BACKUP, READER)
     before = set(store.objects)
     assert bank.delete(SITE, BACKUP)
-    roll, seal = layout.deletion_record(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)
-    assert set(store.objects) - before == {layout.tombstone(SITE, BACKUP), *redundancy.both_keys(roll)}
-    assert before - set(store.objects) == set(redundancy.both_keys(seal))
+    deletion_record, commit_record = (
+        layout.deletion_record(SITE, BACKUP, VOLUME),
+        layout.commit_record(SITE, BACKUP, VOLUME),
+    )
+    assert set(store.objects) - before == {layout.tombstone(SITE, BACKUP), *redundancy.both_keys(deletion_record)}
+    assert before - set(store.objects) == set(redundancy.both_keys(commit_record))
     assert bank.find(BACKUP) is None
     bank_on(store, "site-b").unpin(READER)
     assert bank.delete(SITE, BACKUP)
@@ -361,13 +364,13 @@ def test_a_read_only_bank_writes_nothing() -> None:
     with pytest.raises(Forbidden):
         bank.open_session(SITE, OTHER_BACKUP, VOLUME)
     with pytest.raises(Forbidden):
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
     assert store.objects == before
     with pytest.raises(InvalidSpec):
         bank_on(MemoryStore(), read_only=True).open()
 
 
-def test_foreign_keys_in_listings_are_passed_over() -> None:
+def test_foreign_keys_in_listings_are_skipped() -> None:
     store = MemoryStore()
     bank = back_up(store, CONTENT)
     for key in ("sites/UPPER/x", "sites/site-a/seals/readme", f"sites/site-a/seals/{BACKUP}.x"):
@@ -377,7 +380,7 @@ def test_foreign_keys_in_listings_are_passed_over() -> None:
     assert list(listing.list_backup_keys(store)) == [layout.CommitKey(SITE, BACKUP, VOLUME)]
 
 
-def test_a_damaged_manifest_without_a_seal_can_still_be_discarded() -> None:
+def test_a_damaged_manifest_without_a_commit_record_can_still_be_discarded() -> None:
     store = MemoryStore()
     _write(store, 1)
     store.objects[layout.manifest(SITE, BACKUP, VOLUME)] = b"{}"
@@ -385,18 +388,18 @@ def test_a_damaged_manifest_without_a_seal_can_still_be_discarded() -> None:
     assert facts.manifest
     assert facts.size_bytes is None
     with pytest.raises(CinderbankError):
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert bank_on(store).discard(SITE, BACKUP)
 
 
-def test_a_manifest_larger_than_any_without_a_seal_can_still_be_discarded() -> None:
+def test_a_manifest_larger_than_any_without_a_commit_record_can_still_be_discarded() -> None:
     store = MemoryStore()
     _write(store, 1)
     store.objects[layout.manifest(SITE, BACKUP, VOLUME)] = bytes(MAX_MANIFEST_BYTES + 1)
     bank = bank_on(store)
     assert bank.observe(SITE, BACKUP).manifest
     with pytest.raises(DataCorrupt):
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
     while not bank.discard(SITE, BACKUP):
         pass
     assert not [key for key in store.objects if "/chunks/" in key or key.endswith("/manifest")]
@@ -412,13 +415,13 @@ def test_what_another_site_wrote_is_never_changed() -> None:
         lambda: elsewhere.delete(SITE, BACKUP),
         lambda: elsewhere.discard(SITE, OTHER_BACKUP),
         lambda: elsewhere.open_session(SITE, OTHER_BACKUP, VOLUME),
-        lambda: elsewhere.seal(SITE, BACKUP, VOLUME),
+        lambda: elsewhere.commit(SITE, BACKUP, VOLUME),
     ):
         with pytest.raises(Forbidden, match=f"BackupBank.*site: {SITE}") as refused:
             change()
         assert refused.value.reason == "BankReadOnly"
     assert store.objects == before
-    assert elsewhere.observe(SITE, BACKUP).sealed
+    assert elsewhere.observe(SITE, BACKUP).committed
 
 
 def test_a_listing_without_an_end_holds_nobody(monkeypatch: pytest.MonkeyPatch) -> None:

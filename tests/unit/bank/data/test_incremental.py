@@ -17,7 +17,7 @@ from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
-from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, bank_on, reseal, sample
+from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, bank_on, recommit, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 from tests.sweeps import sampled
@@ -122,7 +122,7 @@ def test_a_short_last_chunk_is_not_taken_for_a_whole_one() -> None:
     assert volume.read(1) == volume.content
 
 
-def test_a_long_chain_borrows_from_many_sessions_and_parts_of_another_size() -> None:
+def test_a_long_chain_reuses_from_many_sessions_and_parts_of_another_size() -> None:
     volume = Volume(CONTENT)
     for number in range(8):
         volume.part_entries = 2 + number
@@ -172,7 +172,7 @@ def test_a_full_backup_pins_and_reuses_nothing() -> None:
     assert BackupReader.open(volume.store, SITE, BACKUPS[1]).manifest.description.base_id is None
 
 
-def test_a_base_that_is_deleted_unsealed_void_or_foreign_is_passed_over() -> None:
+def test_a_base_that_is_deleted_uncommitted_void_or_foreign_is_skipped() -> None:
     volume = backed_up()
     for number in range(1, 5):
         volume.back_up(number)
@@ -212,11 +212,11 @@ def test_a_base_of_another_site_or_volume_is_not_taken() -> None:
     assert choose_base(volume.store, SITE, type(VOLUME)(VOLUME.replace("1", "2"))) == ()
 
 
-def _tombed(store: MemoryStore) -> None:
+def _tombstoned(store: MemoryStore) -> None:
     bank_on(store).delete(SITE, BACKUPS[0])
 
 
-def _no_seal(store: MemoryStore) -> None:
+def _no_commit_record(store: MemoryStore) -> None:
     store.lose(layout.commit_record(SITE, BACKUPS[0], VOLUME))
 
 
@@ -229,7 +229,7 @@ def _bad_manifest(store: MemoryStore) -> None:
 
 
 def _newer_manifest(store: MemoryStore) -> None:
-    reseal(store, b'"required":[]', b'"required":["x"]', BACKUPS[0])
+    recommit(store, b'"required":[]', b'"required":["x"]', BACKUPS[0])
 
 
 def _no_index(store: MemoryStore) -> None:
@@ -237,8 +237,10 @@ def _no_index(store: MemoryStore) -> None:
         del store.objects[key]
 
 
-@pytest.mark.parametrize("spoil", [_tombed, _no_seal, _no_manifest, _bad_manifest, _newer_manifest, _no_index])
-def test_w2_a_base_that_went_away_after_it_was_pinned_lends_nothing(spoil: object) -> None:
+@pytest.mark.parametrize(
+    "spoil", [_tombstoned, _no_commit_record, _no_manifest, _bad_manifest, _newer_manifest, _no_index]
+)
+def test_w2_a_base_that_went_away_after_it_was_pinned_offers_no_chunks(spoil: object) -> None:
     volume = backed_up()
     bank_on(volume.store).open_session(SITE, BACKUPS[1], VOLUME)
     spoil(volume.store)  # type: ignore[operator]
@@ -246,7 +248,7 @@ def test_w2_a_base_that_went_away_after_it_was_pinned_lends_nothing(spoil: objec
     assert volume.read(1) == CONTENT
 
 
-def test_the_pin_is_there_before_the_base_is_looked_at_for_lending() -> None:
+def test_the_pin_is_there_before_the_base_is_looked_at_for_reuse() -> None:
     volume = backed_up()
     volume.back_up(1)
     order = volume.store.requests
@@ -273,7 +275,7 @@ def test_an_outage_while_the_base_is_read_is_an_outage_and_no_full_backup() -> N
 
 
 @pytest.mark.parametrize("order", sampled(list(itertools.permutations(range(4))), 4), ids=str)
-def test_any_backup_goes_in_any_order_with_a_collection_after_each(order: tuple[int, ...]) -> None:
+def test_any_backup_goes_in_any_order_with_a_gc_after_each(order: tuple[int, ...]) -> None:
     volume = Volume(CONTENT)
     for number in range(4):
         volume.write(number * CHUNK, bytes([200 + number]))
@@ -325,14 +327,14 @@ def test_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain()
     assert volume.read(3) == CONTENT
 
 
-def test_a_report_that_can_not_be_read_lends_nothing() -> None:
+def test_a_report_that_can_not_be_read_offers_no_chunks() -> None:
     volume = backed_up()
     volume.store.objects[layout.scrub(SITE, BACKUPS[30])] = b"damaged"
     volume.back_up(1)
     assert len(volume.chunk_puts()) == 19
 
 
-def test_a_damaged_index_part_lends_nothing_from_there_on() -> None:
+def test_a_damaged_index_part_offers_no_chunks_from_there_on() -> None:
     volume = backed_up()
     volume.store.spoil(layout.index_part(SITE, BACKUPS[0], VOLUME, 1, 2))
     volume.back_up(1)
@@ -341,7 +343,7 @@ def test_a_damaged_index_part_lends_nothing_from_there_on() -> None:
     assert volume.read(1) == CONTENT
 
 
-def test_a_manifest_with_no_room_for_another_session_stores_instead(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_manifest_with_no_space_for_another_session_stores_instead(monkeypatch: pytest.MonkeyPatch) -> None:
     volume = Volume(CONTENT)
     for number in range(4):
         volume.write(number * CHUNK, bytes([200 + number]))

@@ -32,7 +32,7 @@ from tests.unit.bank.verify.test_check import check_with
 either = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
 
 
-def nights(count, blocks=40, seed=1, **options):
+def days(count, blocks=40, seed=1, **options):
     rng = random.Random(seed)
     volume = database(rng, **options)
     for number in range(count):
@@ -55,8 +55,8 @@ def gets(volume):
 
 
 @either
-def test_a_night_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
-    volume, rng = nights(1, is_encrypted=is_encrypted)
+def test_a_day_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
+    volume, rng = days(1, is_encrypted=is_encrypted)
     before, fulls = stored(volume), stored(volume, EnvelopeKind.BY_KEY)
     volume.scatter(rng, 40)
     volume.store.requests.clear()
@@ -95,7 +95,7 @@ def test_any_history_is_restored_and_deleted_in_any_order(seed):
 
 
 def test_the_layers_of_a_group_are_limited_and_come_to_rest():
-    volume, rng = nights(1, chunks=64)
+    volume, rng = days(1, chunks=64)
     for number in range(1, 40):
         volume.scatter(rng, 6)
         volume.back_up(number)
@@ -109,8 +109,8 @@ def test_the_layers_of_a_group_are_limited_and_come_to_rest():
     assert volume.read(41) == volume.content and len(gets(volume)) == len(needed(volume, 41))
 
 
-def test_deletions_and_collections_keep_the_hashes_that_the_next_night_needs():
-    volume, rng = nights(12, blocks=3)
+def test_deletions_and_collections_keep_the_hashes_that_the_next_day_needs():
+    volume, rng = days(12, blocks=3)
     for number in range(11):
         volume.bank().delete(SITE, BACKUPS[number])
     volume.store.now += timedelta(days=40)
@@ -123,7 +123,7 @@ def test_deletions_and_collections_keep_the_hashes_that_the_next_night_needs():
 
 @pytest.mark.parametrize("harm", ["lose", "flip", "archive", "swap"])
 def test_lost_hashes_cost_full_chunks_and_nothing_else(harm):
-    volume, rng = nights(3)
+    volume, rng = days(3)
     keys = sorted(stored(volume, EnvelopeKind.BLOCK_HASHES))
     for key in keys:
         if harm == "flip":
@@ -147,8 +147,8 @@ def test_lost_hashes_cost_full_chunks_and_nothing_else(harm):
     ("holds", "harm", "is_encrypted"),
     sampled(product((EnvelopeKind.BY_KEY, EnvelopeKind.PATCHES), ("lose", "flip"), (False, True)), 3, unpack=True),
 )
-def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_is_whole(is_encrypted, harm, holds):
-    volume, rng = nights(4, is_encrypted=is_encrypted)
+def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_is_intact(is_encrypted, harm, holds):
+    volume, rng = days(4, is_encrypted=is_encrypted)
     key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
     volume.store.objects.pop(key) if harm == "lose" else volume.store.flip(key, 8 * 700)
     result = check_with(volume.bank(), CheckPlan(Level.FULL))
@@ -167,7 +167,7 @@ def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_i
 @pytest.mark.parametrize("oldest", [0, 1])
 @pytest.mark.parametrize("holds", [EnvelopeKind.BY_KEY, EnvelopeKind.PATCHES])
 def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, oldest):
-    volume, _ = nights(4)
+    volume, _ = days(4)
     key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
     volume.store.flip(key, 8 * 700)
     harmed = {BACKUPS[number] for number in range(oldest, 4) if key in needed(volume, number)}
@@ -183,7 +183,7 @@ def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, olde
 
 
 def test_a_full_check_reads_each_object_once_and_the_newest_backup_once_more():
-    volume, _ = nights(12)
+    volume, _ = days(12)
     volume.store.requests.clear()
     tally = check_with(volume.bank(), CheckPlan(Level.FULL)).tally
     read, every = gets(volume), needed(volume, *range(12))
@@ -193,7 +193,7 @@ def test_a_full_check_reads_each_object_once_and_the_newest_backup_once_more():
 
 
 def test_a_full_chunk_below_a_lost_pack_is_checked_by_a_later_backup():
-    volume, rng = nights(8, blocks=20)
+    volume, rng = days(8, blocks=20)
     volume.scatter(rng, 20)
     volume.back_up(8)
     volume.back_up(9)
@@ -209,8 +209,8 @@ def test_a_full_chunk_below_a_lost_pack_is_checked_by_a_later_backup():
 
 
 @pytest.mark.parametrize("level", [Level.EXISTENCE, Level.FULL])
-def test_a_pack_in_an_archive_is_no_damage_and_is_not_borrowed(level):
-    volume, _ = nights(3)
+def test_a_pack_in_an_archive_is_no_damage_and_is_not_reused(level):
+    volume, _ = days(3)
     volume.store.archive(key := min(stored(volume, EnvelopeKind.PATCHES)))
     outcomes = [each.outcome for each in check_with(volume.bank(), CheckPlan(level)).verdicts.values()]
     assert outcomes == [CheckOutcome.OK, CheckOutcome.UNCHECKED, CheckOutcome.UNCHECKED]
@@ -222,7 +222,7 @@ def test_a_pack_in_an_archive_is_no_damage_and_is_not_borrowed(level):
 @pytest.mark.parametrize("stride", sample_and_all(7, 1))
 def test_a_second_attempt_stores_no_patch_again_whichever_request_has_failed(is_encrypted, stride):
     for failing in range(1 + stride // 2, 8, stride):
-        volume, rng = nights(1, is_encrypted=is_encrypted)
+        volume, rng = days(1, is_encrypted=is_encrypted)
         volume.scatter(rng, 150)
         volume.write(0, rng.randbytes(CHUNK))
         volume.store.requests.clear()
@@ -268,7 +268,7 @@ def test_an_older_bank_has_patches_once_it_asks_for_them_and_can_go_back():
     ("is_encrypted", "patches"), sampled([(False, None), (True, None), (False, False)], 1, unpack=True)
 )
 def test_copies_have_patches_of_their_own_in_whatever_order_they_are_made(is_encrypted, patches):
-    volume, rng = nights(14, blocks=10)
+    volume, rng = days(14, blocks=10)
     other = database(rng, is_encrypted=is_encrypted)
     other.options["patches"] = patches
     for number in (0, 2, 1, *range(4, 14), 3):
@@ -280,7 +280,7 @@ def test_copies_have_patches_of_their_own_in_whatever_order_they_are_made(is_enc
 
 
 def test_a_trimmed_chunk_does_not_keep_its_old_data():
-    volume, _ = nights(1)
+    volume, _ = days(1)
     volume.write(0, bytes(CHUNK - 64))
     volume.back_up(1)
     [first] = volume.objects(1)[0]
@@ -288,7 +288,7 @@ def test_a_trimmed_chunk_does_not_keep_its_old_data():
 
 
 def test_a_lost_pack_keeps_no_chunk_in_memory():
-    volume, _ = nights(2, blocks=200)
+    volume, _ = days(2, blocks=200)
     for key in stored(volume, EnvelopeKind.PATCHES):
         del volume.store.objects[key]
     reader = BackupReader.open(volume.store, SITE, BACKUPS[1])
@@ -303,7 +303,7 @@ def test_a_lost_pack_keeps_no_chunk_in_memory():
 
 
 def test_an_outage_while_a_pack_is_fetched_is_not_remembered():
-    volume, _ = nights(2)
+    volume, _ = days(2)
     reader = BackupReader.open(volume.store, SITE, BACKUPS[1])
     entry = next(each for each in reader.entries() if each.packs)
     volume.store.fail_next("GET")
@@ -334,7 +334,7 @@ def test_the_doctor_suggests_them_to_whoever_writes_to_an_older_bank(has_them, s
 
 def test_a_full_check_finds_damage_that_the_patch_of_another_backup_hides():
     """Backups 1 and 2 have the same base, which is deleted. Only 1 has patched the damaged block."""
-    volume, rng = nights(1, chunks=2)
+    volume, rng = days(1, chunks=2)
     first, [(full,), _] = volume.content, volume.objects(0)
     volume.bank().open_session(SITE, BACKUPS[2], VOLUME)
     for number, offset in ((1, 0), (2, 1000)):

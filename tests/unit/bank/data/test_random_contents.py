@@ -61,8 +61,8 @@ def check_p11(store: MemoryStore) -> int:
     quiet = MemoryStore()
     quiet.objects = store.objects
     for key in listing.list_backup_keys(quiet):
-        sealed = state.read_commit(quiet, *key.session)
-        if sealed is None or not sealed.is_ok or state.read_tombstone(quiet, *key.session):
+        committed = state.read_commit(quiet, *key.session)
+        if committed is None or not committed.is_ok or state.read_tombstone(quiet, *key.session):
             continue
         reader = BackupReader.open(quiet, *key.session)
         for entry in reader.entries():
@@ -73,7 +73,7 @@ def check_p11(store: MemoryStore) -> int:
     return whole
 
 
-def test_after_every_request_each_seal_has_every_chunk() -> None:
+def test_after_every_request_each_commit_record_has_every_chunk() -> None:
     volume = Volume(CONTENT)
     checks: list[int] = []
     volume.store.after_request = lambda count, verb, key: checks.append(check_p11(volume.store))
@@ -159,7 +159,7 @@ def test_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str, stride
         assert read_backup(store, BACKUPS[1]) == volume.content
         assert read_backup(store, BACKUPS[0]) == CONTENT
         # And once more, after what was late has come.
-        assert bank_on(store).seal(SITE, BACKUPS[1], VOLUME).startswith("sha256:")
+        assert bank_on(store).commit(SITE, BACKUPS[1], VOLUME).startswith("sha256:")
     assert at > 6
 
 
@@ -177,6 +177,6 @@ def test_what_lands_after_a_session_was_ended_makes_no_backup() -> None:
             pass
         store.land()
         facts = bank.observe(SITE, BACKUPS[0])
-        assert not facts.sealed or facts.has_tombstone
+        assert not facts.committed or facts.has_tombstone
         assert bank.find(BACKUPS[0]) is None
         assert check_p11(store) == 0

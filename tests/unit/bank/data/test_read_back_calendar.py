@@ -50,12 +50,12 @@ def test_daily_backups_share_the_work():
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
-@pytest.mark.parametrize(("days", "most_days"), [(1, 33), (7, 49)], ids=["daily", "weekly"])
-def test_no_chunk_waits_much_longer_than_a_period(layout, days, most_days):
+@pytest.mark.parametrize(("days", "max_days"), [(1, 33), (7, 49)], ids=["daily", "weekly"])
+def test_no_chunk_waits_much_longer_than_a_period(layout, days, max_days):
     reads = reads_of_backups(LAYOUTS[layout], [days * DAY] * (150 // days))
     last_read = dict.fromkeys(LAYOUTS[layout], START)
     for now, chunks in reads:
-        assert now - min(last_read.values()) <= most_days * DAY
+        assert now - min(last_read.values()) <= max_days * DAY
         last_read |= dict.fromkeys(chunks, now)
 
 
@@ -68,9 +68,9 @@ def test_weekly_backups_of_a_full_volume_read_all_in_five_weeks():
 @pytest.mark.parametrize("days", [15, 30, 31, 60, 120, 365])
 def test_rare_backups_read_all_chunks_in_turn(layout, days):
     chunks = LAYOUTS[layout]
-    turns = len(chunks) if len(chunks) < 8 else 4
+    period = len(chunks) if len(chunks) < 8 else 4
     reads = reads_of_backups(chunks, [days * DAY] * 20)
-    assert all(len(counts(reads[first : first + turns + 1])) == len(chunks) for first in range(12))
+    assert all(len(counts(reads[first : first + period + 1])) == len(chunks) for first in range(12))
 
 
 def test_after_a_long_gap_four_backups_catch_up_and_the_next_read_little():

@@ -202,7 +202,7 @@ def test_damage_of_a_chunk(harm):
 def test_the_look_for_chunks_tells_a_damaged_key_id_from_a_missing_key():
     volume = history(options=KEYED)
     volume.store.flip(key_of(volume), DATA_KEY_BIT)
-    assert not volume.bank().find_chunks(SITE, BACKUPS[2]).is_whole
+    assert not volume.bank().find_chunks(SITE, BACKUPS[2]).is_intact
     assert damaged(volume) == [1, 2, 3]
 
 
@@ -388,7 +388,7 @@ def test_a_shallow_check_confirms_the_report_until_the_chunk_is_back(level):
     assert check(volume, level) == damaged(volume) == [1, 2, 3]
     volume.store.flip(key, DATA_BIT)
     assert read(volume.bank()) == volume.contents[2], "a restore by ID still tries"
-    assert volume.bank().find_chunks(SITE, BACKUPS[2]).is_whole
+    assert volume.bank().find_chunks(SITE, BACKUPS[2]).is_intact
     assert check(volume, Level.FULL) == damaged(volume) == []
 
 
@@ -420,7 +420,7 @@ def test_a_backup_that_is_listed_only_by_its_intent_is_named():
 
 def is_refused(volume, number):
     with pytest.raises(SourceGone, match="found damaged in the meantime") as raised:
-        volume.bank().seal(SITE, BACKUPS[number], VOLUME)
+        volume.bank().commit(SITE, BACKUPS[number], VOLUME)
     return raised.value.reason == "SessionBroken" and volume.bank().find(BACKUPS[number]) is None
 
 

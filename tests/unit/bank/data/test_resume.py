@@ -49,7 +49,7 @@ def killed(volume: Volume, number: int, attempt: int, request: int, when: str) -
     setattr(store, f"{when}_request", hook)
     try:
         volume.transfer(number, attempt)
-        bank_on(store).seal(SITE, BACKUPS[number], VOLUME)
+        bank_on(store).commit(SITE, BACKUPS[number], VOLUME)
     except Crash:
         return True
     finally:
@@ -79,13 +79,13 @@ def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(
         if not killed(volume, number, 1, request, when):
             break
         listed = [key.backup_id for key in listing.list_backup_keys(volume.store)]
-        sealed = BACKUPS[number] in listed
-        if sealed:
+        committed = BACKUPS[number] in listed
+        if committed:
             assert volume.read(number) == volume.content, "what is listed is whole"
         own = layout.session_chunks_prefix(SITE, BACKUPS[number])
         before = {key for key in stored_keys(volume.store) if key.startswith(own)}
         volume.store.requests.clear()
-        if not sealed:
+        if not committed:
             volume.back_up(number, attempt=2)
         assert volume.read(number) == volume.content
         reader = BackupReader.open(volume.store, SITE, BACKUPS[number])
@@ -237,8 +237,8 @@ def entry(index: int, attempt: int = 1) -> Entry:
     return Entry(index, bytes([index % 256]) * 32, 1, 100 + index, 0, attempt)
 
 
-def journal(store: MemoryStore, attempt: int = 1, most: int = 2, **options: object) -> Journal:
-    return Journal(store, SESSION, attempt, SOURCE, most_entries=most, **options)  # type: ignore[arg-type]
+def journal(store: MemoryStore, attempt: int = 1, maximum: int = 2, **options: object) -> Journal:
+    return Journal(store, SESSION, attempt, SOURCE, max_entries=maximum, **options)  # type: ignore[arg-type]
 
 
 def resumption(store: MemoryStore, source: SourceIdentity = SOURCE, attempt: int = 9) -> JournalReader:
@@ -257,7 +257,7 @@ def known(store: MemoryStore) -> dict[int, list[tuple[int, int]]]:
 
 def test_entries_are_told_in_the_order_of_their_chunks() -> None:
     store = MemoryStore()
-    noting = journal(store, most=3)
+    noting = journal(store, maximum=3)
     for index in (2, 0, 5, 4, 1):
         noting.note(entry(index))
     assert known(store) == {n: [(1, 100 + n)] for n in (0, 2, 5)}
@@ -269,7 +269,7 @@ def test_entries_are_told_in_the_order_of_their_chunks() -> None:
 def test_after_a_minute_less_than_a_full_object_is_noted() -> None:
     store = MemoryStore()
     clock = [0.0]
-    noting = journal(store, most=1024, clock=lambda: clock[0])
+    noting = journal(store, maximum=1024, clock=lambda: clock[0])
     noting.note(entry(0))
     assert store.objects == {}
     clock[0] = 60.0
@@ -282,7 +282,7 @@ def test_after_a_minute_less_than_a_full_object_is_noted() -> None:
 def test_attempts_that_overlap_are_all_told() -> None:
     store = MemoryStore()
     for attempt in (1, 2, 3):
-        noting = journal(store, attempt, most=4)
+        noting = journal(store, attempt, maximum=4)
         for index in range(0, 24, attempt):
             noting.note(entry(index, attempt))
     assert known(store)[6] == [(1, 106), (2, 106), (3, 106)]
@@ -292,7 +292,7 @@ def test_attempts_that_overlap_are_all_told() -> None:
 def test_objects_that_speak_of_one_place_are_bounded() -> None:
     store = MemoryStore()
     for attempt in range(1, MAX_OPEN_JOURNAL_OBJECTS + 20):
-        noting = journal(store, attempt, most=1)
+        noting = journal(store, attempt, maximum=1)
         noting.note(entry(0, attempt))
     resumed = JournalReader(store, SESSION, 999, SOURCE, Geometry(40 * CHUNK, CHUNK))
     assert len(resumed.at(0)) == MAX_OPEN_JOURNAL_OBJECTS
@@ -300,7 +300,7 @@ def test_objects_that_speak_of_one_place_are_bounded() -> None:
 
 def test_our_own_attempt_and_a_first_one_read_no_journal() -> None:
     store = MemoryStore()
-    noting = journal(store, 1, most=1)
+    noting = journal(store, 1, maximum=1)
     noting.note(entry(0))
     assert resumption(store, attempt=1).at(0) == []
 
@@ -318,7 +318,7 @@ def test_our_own_attempt_and_a_first_one_read_no_journal() -> None:
 )
 def test_another_source_is_not_resumed(change: dict[str, object]) -> None:
     store = MemoryStore()
-    journal(store, 1, most=1).note(entry(0))
+    journal(store, 1, maximum=1).note(entry(0))
     resumed = resumption(store, replace(SOURCE, **change))  # type: ignore[arg-type]
     assert resumed.at(0) == []
     assert resumed.ignored == 1
@@ -332,7 +332,7 @@ def test_an_entry_of_another_session_attempt_or_place_is_refused() -> None:
         replace(entry(0), allocation=0, hash=bytes(32), stored_bytes=0, attempt=0),
     ):
         store = MemoryStore()
-        noting = journal(store, 1, most=1)
+        noting = journal(store, 1, maximum=1)
         noting.note(wrong)
         resumed = resumption(store)
         assert [resumed.at(index) for index in range(41)] == [[]] * 41
@@ -341,7 +341,7 @@ def test_an_entry_of_another_session_attempt_or_place_is_refused() -> None:
 
 def test_no_flipped_bit_of_a_journal_raises_or_tells_another_chunk() -> None:
     store = MemoryStore()
-    noting = journal(store, 1, most=4)
+    noting = journal(store, 1, maximum=4)
     for index in range(4):
         noting.note(entry(index))
     (key,) = store.objects
@@ -356,9 +356,9 @@ def test_no_flipped_bit_of_a_journal_raises_or_tells_another_chunk() -> None:
                 assert found.session == SESSION
 
 
-def test_a_journal_object_has_room_for_1024_entries() -> None:
+def test_a_journal_object_has_space_for_1024_entries() -> None:
     with pytest.raises(BrokenInvariant):
-        journal(MemoryStore(), most=1025)
+        journal(MemoryStore(), maximum=1025)
 
 
 def test_an_outage_of_the_journal_is_an_outage() -> None:

@@ -66,7 +66,7 @@ def test_the_second_attempt_writes_no_key_twice() -> None:
         write_chunks(store, sample("tr"), bank_id=bank.open().bank_id)
     store._dropped.clear()
     write_chunks(store, sample("tr"), bank_id=bank.open().bank_id, attempt=2)
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     puts = [key for verb, key in store.requests if verb == "PUT" and not key.endswith("manifest")]
     assert len(puts) == len(set(puts))
     assert read_all(store) == sample("tr")
@@ -102,14 +102,14 @@ def test_a_late_attempt_at_a_session_that_is_over_says_so_and_stores_no_manifest
     the first one's."""
     store = MemoryStore()
     bank = back_up(store, sample("tr"))
-    bank_id, sealed = bank.open().bank_id, store.objects[layout.manifest(SITE, BACKUP, VOLUME)]
+    bank_id, committed = bank.open().bank_id, store.objects[layout.manifest(SITE, BACKUP, VOLUME)]
     with pytest.raises(SourceGone) as caught:
         write_chunks(store, sample("tr"), bank_id=bank_id, attempt=2)
     assert caught.value.reason == "SessionBroken"
     store.drop(layout.index_part(SITE, BACKUP, VOLUME, 3, 0))
     with pytest.raises(SourceGone):
         write_chunks(store, sample("tr"), bank_id=bank_id, attempt=3)
-    assert store.objects[layout.manifest(SITE, BACKUP, VOLUME)] == sealed
+    assert store.objects[layout.manifest(SITE, BACKUP, VOLUME)] == committed
 
 
 @pytest.mark.parametrize("bits", sample_and_all(20, 300))
@@ -138,7 +138,7 @@ def _assert_right_or_refused(store: MemoryStore, content: bytes) -> None:
         assert read_all(store) == content
 
 
-def test_swapped_chunks_are_detected_and_the_message_says_where() -> None:
+def test_exchanged_chunks_are_detected_and_the_message_says_where() -> None:
     store = MemoryStore()
     back_up(store, sample("tsr"))
     first, second = (layout.chunk(SITE, BACKUP, 1, index) for index in (0, 1))

@@ -45,7 +45,7 @@ def findings(volume):
 
 
 @pytest.mark.parametrize("is_harmed", [False, True])
-def test_check_repair_and_collection_leave_the_stamps_of_backups_alone(is_harmed):
+def test_check_repair_and_gc_leave_the_stamps_of_backups_alone(is_harmed):
     volume = backed_up_twice()
     if is_harmed:
         lost, damaged, archived, _ = stamp_keys(volume.store)

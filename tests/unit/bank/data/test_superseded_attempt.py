@@ -45,17 +45,17 @@ def attempt(store: MemoryStore, number: int) -> None:
     write_chunks(store, CONTENT, bank_id=bank_on(store).open().bank_id, attempt=number)
 
 
-def second_attempt_and_seal(store: MemoryStore) -> None:
+def second_attempt_and_commit(store: MemoryStore) -> None:
     attempt(store, 2)
-    bank_on(store).seal(SITE, BACKUP, VOLUME)
+    bank_on(store).commit(SITE, BACKUP, VOLUME)
 
 
-def a_zombie_after_the_seal(*, honours_conditions: bool) -> MemoryStore:
+def a_zombie_after_the_commit_record(*, honours_conditions: bool) -> MemoryStore:
     """Attempt 1 sleeps in front of its last request; attempt 2 does it all; attempt 1 wakes up."""
     store = MemoryStore()
     store.honours_conditions = honours_conditions
     bank_on(store).open_session(SITE, BACKUP, VOLUME)
-    just_before(store, "PUT", MANIFEST, lambda: second_attempt_and_seal(store))
+    just_before(store, "PUT", MANIFEST, lambda: second_attempt_and_commit(store))
     attempt(store, 1)
     return store
 
@@ -69,14 +69,14 @@ def content_of(store: MemoryStore) -> bytes:
     )
 
 
-def test_a_store_with_conditions_keeps_the_sealed_manifest() -> None:
-    store = a_zombie_after_the_seal(honours_conditions=True)
+def test_a_store_with_conditions_keeps_the_committed_manifest() -> None:
+    store = a_zombie_after_the_commit_record(honours_conditions=True)
     assert content_of(store) == CONTENT
     assert bank_on(store).find(BACKUP) is not None
 
 
-def test_without_conditions_the_second_copy_is_still_the_sealed_one() -> None:
-    store = a_zombie_after_the_seal(honours_conditions=False)
+def test_without_conditions_the_second_copy_is_still_the_committed_one() -> None:
+    store = a_zombie_after_the_commit_record(honours_conditions=False)
     assert store.objects[MANIFEST] != store.objects[layout.second_copy(MANIFEST)]
     assert bank_on(store).find(BACKUP) is not None
     assert content_of(store) == CONTENT
@@ -86,7 +86,7 @@ def test_without_conditions_the_second_copy_is_still_the_sealed_one() -> None:
 
 
 def both_copies_are_another_attempts() -> MemoryStore:
-    store = a_zombie_after_the_seal(honours_conditions=False)
+    store = a_zombie_after_the_commit_record(honours_conditions=False)
     store.spoil(MANIFEST, store.objects[MANIFEST])
     return store
 
@@ -102,7 +102,7 @@ def test_the_backup_is_refused_and_never_read_as_something_else() -> None:
     assert [each.outcome for each in verdicts] == [CheckOutcome.DAMAGED]
 
 
-def test_nothing_is_borrowed_from_it_and_nothing_collected() -> None:
+def test_nothing_is_reused_from_it_and_nothing_collected() -> None:
     store = both_copies_are_another_attempts()
     geometry = Geometry(len(CONTENT), CHUNK, 3)
     assert open_base(store, BaseRef(SITE, BACKUP, VOLUME), VOLUME, geometry) is None
@@ -123,18 +123,18 @@ def test_other_backups_are_as_they_were_and_it_can_be_deleted() -> None:
     assert found.content_hash == describe(CONTENT).content_hash
 
 
-def test_a_zombie_before_the_seal_does_no_harm() -> None:
+def test_a_zombie_before_the_commit_record_does_no_harm() -> None:
     """The seal names whichever is there, and each names chunks that are there."""
     store = MemoryStore()
     store.honours_conditions = False
     bank_on(store).open_session(SITE, BACKUP, VOLUME)
     just_before(store, "PUT", MANIFEST, lambda: attempt(store, 2))
     attempt(store, 1)
-    bank_on(store).seal(SITE, BACKUP, VOLUME)
+    bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert content_of(store) == CONTENT
 
 
-def test_a_zombie_while_it_is_sealed_is_seen_by_who_seals() -> None:
+def test_a_zombie_while_it_is_committed_is_seen_by_who_commits() -> None:
     """The worst moment: the seal names what only its second copy holds, put right before the seal."""
     store = MemoryStore()
     store.honours_conditions = False
@@ -143,13 +143,13 @@ def test_a_zombie_while_it_is_sealed_is_seen_by_who_seals() -> None:
     late = store.objects[MANIFEST]
     attempt(store, 2)
     assert store.objects[MANIFEST] != late
-    seal = layout.commit_record(SITE, BACKUP, VOLUME)
-    just_before(store, "PUT", seal, lambda: store.objects.__setitem__(MANIFEST, late))
-    bank_on(store).seal(SITE, BACKUP, VOLUME)
+    commit_record = layout.commit_record(SITE, BACKUP, VOLUME)
+    just_before(store, "PUT", commit_record, lambda: store.objects.__setitem__(MANIFEST, late))
+    bank_on(store).commit(SITE, BACKUP, VOLUME)
     assert content_of(store) == CONTENT
 
 
-def test_a_zombie_that_comes_before_the_second_copy_is_seen_by_who_seals() -> None:
+def test_a_zombie_that_comes_before_the_second_copy_is_seen_by_who_commits() -> None:
     store = MemoryStore()
     store.honours_conditions = False
     bank_on(store).open_session(SITE, BACKUP, VOLUME)
@@ -159,4 +159,4 @@ def test_a_zombie_that_comes_before_the_second_copy_is_seen_by_who_seals() -> No
     intent = layout.intent(SITE, BACKUP)
     just_before(store, "GET", intent, lambda: store.objects.__setitem__(MANIFEST, late))
     with pytest.raises(DataCorrupt, match="overwritten while it was being committed"):
-        bank_on(store).seal(SITE, BACKUP, VOLUME)
+        bank_on(store).commit(SITE, BACKUP, VOLUME)

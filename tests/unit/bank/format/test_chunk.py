@@ -118,7 +118,7 @@ def test_a_frame_without_its_size_is_refused() -> None:
         Envelope().decode(_with_payload(frame, 4096), 4096, "k")
 
 
-def test_a_header_that_claims_a_gigabyte_is_refused() -> None:
+def test_a_header_that_pvcs_a_gigabyte_is_refused() -> None:
     with pytest.raises(DataCorrupt, match="expected 4096"):
         Envelope().decode(_with_payload(b"", 1 << 30, 0), 4096, "k")
 

@@ -10,7 +10,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry, PartBuilder, hole_entry
 from cinderbank.bank.verify.check import CheckOutcome, CheckPlan, Level
 from cinderbank.errors import DataCorrupt
-from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, content_hash_of, data_bytes_of, reseal, sample
+from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, content_hash_of, data_bytes_of, recommit, sample
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.verify.test_check import check_with
 
@@ -41,7 +41,7 @@ CONTENT = sample("trzs", 100)
 def test_an_index_that_is_not_what_the_manifest_says(old: bytes, new: bytes) -> None:
     store = MemoryStore()
     bank = back_up(store, CONTENT)
-    reseal(store, old, new)
+    recommit(store, old, new)
     with pytest.raises(DataCorrupt, match="its index has content hash") as caught:
         list(BackupReader.open(store, SITE, BACKUP).entries())
     assert caught.value.reason == "ContentHashMismatch"
@@ -58,8 +58,8 @@ def test_a_run_of_holes_is_so_many_holes(chunks: int, part_entries: int, chance:
     told = []
     first = 0
     while first < chunks:
-        most = min(part_entries - first % part_entries, chunks - first)
-        count = chance.randint(1, most)
+        maximum = min(part_entries - first % part_entries, chunks - first)
+        count = chance.randint(1, maximum)
         if made := runs.add_holes(first, count):
             told.append(made)
         first += count

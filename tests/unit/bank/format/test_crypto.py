@@ -74,9 +74,9 @@ def test_an_object_opens_where_it_was_stored_and_nowhere_else(other: str) -> Non
 def test_an_object_of_another_bank_does_not_open() -> None:
     data_key = DataKey.new(BANK_ID, 0)
     elsewhere = DataKey(data_key.id, BACKUP, data_key.secret)
-    sealed = data_key.encrypt(TEXT, bytes(HEADER_BYTES), bytes(12), KEY)
-    assert data_key.decrypt(sealed, bytes(HEADER_BYTES), bytes(12), KEY) == TEXT
-    assert elsewhere.decrypt(sealed, bytes(HEADER_BYTES), bytes(12), KEY) is None
+    encrypted = data_key.encrypt(TEXT, bytes(HEADER_BYTES), bytes(12), KEY)
+    assert data_key.decrypt(encrypted, bytes(HEADER_BYTES), bytes(12), KEY) == TEXT
+    assert elsewhere.decrypt(encrypted, bytes(HEADER_BYTES), bytes(12), KEY) is None
 
 
 def test_what_is_not_encrypted_is_refused_where_it_should_be() -> None:
@@ -170,9 +170,9 @@ def test_a_wrapped_key_opens_only_where_it_was_stored(where: str) -> None:
 
 def test_keys_do_not_show_themselves() -> None:
     data_key = DataKey.new(BANK_ID, 0)
-    ring = Keyring(MemoryStore(), BANK_ID, [KEK])
-    secrets = [KEK.secret, data_key.secret, ring.writing().hash_key]
-    shown = repr([KEK, data_key, ring, ring.writing(), Envelope(ring.writing())])
+    key_ring = Keyring(MemoryStore(), BANK_ID, [KEK])
+    secrets = [KEK.secret, data_key.secret, key_ring.writing().hash_key]
+    shown = repr([KEK, data_key, key_ring, key_ring.writing(), Envelope(key_ring.writing())])
     for secret in secrets:
         assert repr(secret)[2:-1] not in shown
         assert secret.hex() not in shown

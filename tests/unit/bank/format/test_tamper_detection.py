@@ -32,7 +32,7 @@ SECRET_WORDS = (b"nightly", b'owner"', b"hw_disk_bus", b'"ssd"', b"all work", b"
 """The short ones have their JSON quotes, because random Base64 contains any three letters now and then."""
 
 
-def ring(store: MemoryStore) -> Keyring:
+def key_ring(store: MemoryStore) -> Keyring:
     found = bank_on(store, keks=[KEK]).keys
     assert found is not None
     return found
@@ -47,7 +47,7 @@ def two_backups() -> MemoryStore:
 
 def assert_right_or_refused(store: MemoryStore, content: bytes = CONTENT) -> bool:
     with contextlib.suppress(CinderbankError):
-        assert read_all(store, ring(store)) == content
+        assert read_all(store, key_ring(store)) == content
         return True
     return False
 
@@ -75,7 +75,7 @@ def test_any_damage_to_any_object_is_detected_or_harmless(bits: int) -> None:
                 assert not assert_right_or_refused(store)
 
 
-def test_any_two_objects_swapped_are_detected() -> None:
+def test_any_two_objects_exchanged_are_detected() -> None:
     store = two_backups()
     whole = dict(store.objects)
     binary = [
@@ -94,7 +94,7 @@ def test_any_two_objects_swapped_are_detected() -> None:
             if layout.second_copy(key) in whole:
                 store.objects[layout.second_copy(key)] = body
         with pytest.raises(DataCorrupt):
-            read_all(store, ring(store))
+            read_all(store, key_ring(store))
 
 
 def test_a_chunk_of_another_site_with_the_same_bytes_is_refused() -> None:
@@ -106,21 +106,21 @@ def test_a_chunk_of_another_site_with_the_same_bytes_is_refused() -> None:
         before = store.objects[here]
         store.objects[here] = store.objects[there]
         with pytest.raises(DataCorrupt, match="stored under another key"):
-            read_all(store, ring(store))
+            read_all(store, key_ring(store))
         store.objects[here] = before
-    assert read_all(store, ring(store)) == CONTENT
+    assert read_all(store, key_ring(store)) == CONTENT
 
 
-@pytest.mark.parametrize("with_seal", [False, True])
-def test_an_old_manifest_at_a_new_backups_key_is_detected(with_seal: bool) -> None:
+@pytest.mark.parametrize("with_commit_record", [False, True])
+def test_an_old_manifest_at_a_new_backups_key_is_detected(with_commit_record: bool) -> None:
     store = two_backups()
     old, new = (layout.manifest(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
     store.spoil(new, store.objects[old])
-    if with_seal:
+    if with_commit_record:
         old, new = (layout.commit_record(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
         store.spoil(new, store.objects[old])
     with pytest.raises(DataCorrupt):
-        read_all(store, ring(store), backup_id=OTHER_BACKUP)
+        read_all(store, key_ring(store), backup_id=OTHER_BACKUP)
 
 
 def test_a_plain_backup_put_in_place_of_an_encrypted_one_is_refused() -> None:
@@ -130,11 +130,11 @@ def test_a_plain_backup_put_in_place_of_an_encrypted_one_is_refused() -> None:
     back_up(forged, sample("ssss", tail=50), backup_id=OTHER_BACKUP)
     store.objects.update(forged.objects)
     with pytest.raises(CinderbankError) as raised:
-        read_all(store, ring(store), backup_id=OTHER_BACKUP)
+        read_all(store, key_ring(store), backup_id=OTHER_BACKUP)
     assert raised.value.reason == "BankPlainBackup"
 
 
-def planted(*, sealed: bool) -> tuple[MemoryStore, StoredBank]:
+def planted(*, committed: bool) -> tuple[MemoryStore, StoredBank]:
     """A session of ours in a bank with a key, and a plain manifest in it that somebody else has put."""
     store = MemoryStore()
     bank = bank_on(store, keks=[KEK], accepts_plain=True)
@@ -144,18 +144,18 @@ def planted(*, sealed: bool) -> tuple[MemoryStore, StoredBank]:
     forged.objects[layout.BANK] = store.objects[layout.BANK]
     back_up(forged, CHANGED)
     for key, body in forged.objects.items():
-        if sealed or "/seals/" not in key:
+        if committed or "/seals/" not in key:
             store.objects[key] = body
     return store, bank
 
 
-def test_a_plain_manifest_in_a_session_of_ours_is_never_sealed() -> None:
-    store, bank = planted(sealed=False)
+def test_a_plain_manifest_in_a_session_of_ours_is_never_committed() -> None:
+    store, bank = planted(committed=False)
     facts = bank.observe(SITE, BACKUP)
-    assert (facts.intent, facts.manifest, facts.sealed) == (True, True, False)
+    assert (facts.intent, facts.manifest, facts.committed) == (True, True, False)
     assert "not encrypted" in facts.not_ours
     with pytest.raises(DataCorrupt, match="not encrypted") as raised:
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
     assert raised.value.reason == "ManifestNotEncrypted"
     assert not [key for key in store.objects if "/seals/" in key]
     while not bank.discard(SITE, BACKUP):
@@ -163,14 +163,14 @@ def test_a_plain_manifest_in_a_session_of_ours_is_never_sealed() -> None:
     assert not [key for key in store.objects if "/chunks/" in key or key.endswith("/manifest")]
 
 
-def test_a_plain_manifest_that_came_with_a_seal_is_not_ours_either() -> None:
-    _, bank = planted(sealed=True)
+def test_a_plain_manifest_that_came_with_a_commit_record_is_not_ours_either() -> None:
+    _, bank = planted(committed=True)
     facts = bank.observe(SITE, BACKUP)
-    assert facts.sealed
+    assert facts.committed
     assert "not encrypted" in facts.not_ours
     assert (facts.manifest_digest, facts.size_bytes) == (None, None)
     with pytest.raises(DataCorrupt) as raised:
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
     assert raised.value.reason == "ManifestNotEncrypted"
 
 
@@ -182,9 +182,9 @@ def test_what_we_wrote_ourselves_is_ours(keks: list[KeyEncryptionKey]) -> None:
     header, written_with = bank.open(), bank.writing_keys()
     write_chunks(store, CONTENT, bank_id=header.bank_id, keys=written_with)
     assert bank.observe(SITE, BACKUP).not_ours == ""
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     facts = bank.observe(SITE, BACKUP)
-    assert (facts.sealed, facts.not_ours) == (True, "")
+    assert (facts.committed, facts.not_ours) == (True, "")
 
 
 def garbage(key_id: bytes) -> bytes:
@@ -193,35 +193,35 @@ def garbage(key_id: bytes) -> bytes:
     return HEADER.pack(MAGIC, 1, 0, 1, 0, key_id, len(body), os.urandom(12)) + body
 
 
-def replaced_manifest(body: bytes, *, sealed_anew: bool, keks: list[KeyEncryptionKey]) -> BankFacts:
+def replaced_manifest(body: bytes, *, committed_anew: bool, keks: list[KeyEncryptionKey]) -> BankFacts:
     """What is seen of a backup when somebody has put `body` in place of its manifest."""
     store = MemoryStore()
     bank = back_up(store, CONTENT, keks=keks)
-    if sealed_anew:
+    if committed_anew:
         key = layout.commit_record(SITE, BACKUP, VOLUME)
-        seal = CommitRecord.parse(store.objects[key], key)
+        commit_record = CommitRecord.parse(store.objects[key], key)
         digest = manifests.object_digest(body)
-        store.spoil(key, replace(seal, manifest_digest=digest).dump())
+        store.spoil(key, replace(commit_record, manifest_digest=digest).dump())
     store.spoil(layout.manifest(SITE, BACKUP, VOLUME), body)
     return bank.observe(SITE, BACKUP)
 
 
 @pytest.mark.parametrize("keks", [[], [KEK]])
 @pytest.mark.parametrize("body", [b"", b"{}", b"OSBK", garbage(bytes(range(16)))])
-def test_a_manifest_that_is_not_the_sealed_one_is_none(body: bytes, keks: list[KeyEncryptionKey]) -> None:
-    facts = replaced_manifest(body, sealed_anew=False, keks=keks)
-    assert (facts.sealed, facts.manifest) == (True, False)
+def test_a_manifest_that_is_not_the_committed_one_is_none(body: bytes, keks: list[KeyEncryptionKey]) -> None:
+    facts = replaced_manifest(body, committed_anew=False, keks=keks)
+    assert (facts.committed, facts.manifest) == (True, False)
     assert bool(facts.not_ours) == bool(keks), "only a key tells who wrote it"
 
 
 @pytest.mark.parametrize("body", [b"OSBK", garbage(bytes(range(16)))])
-def test_an_envelope_of_nothing_that_came_with_its_seal_is_not_ours(body: bytes) -> None:
-    facts = replaced_manifest(body, sealed_anew=True, keks=[KEK])
-    assert facts.sealed and facts.not_ours
+def test_an_envelope_of_nothing_that_came_with_its_commit_record_is_not_ours(body: bytes) -> None:
+    facts = replaced_manifest(body, committed_anew=True, keks=[KEK])
+    assert facts.committed and facts.not_ours
     assert (facts.not_ours_reason, facts.manifest_digest) == ("DataCorrupt", None)
 
 
-def test_a_seal_without_a_manifest_is_not_ours() -> None:
+def test_a_commit_record_without_a_manifest_is_not_ours() -> None:
     store = MemoryStore()
     bank = back_up(store, CONTENT, keks=[KEK])
     store.lose(layout.manifest(SITE, BACKUP, VOLUME))
@@ -233,13 +233,13 @@ def test_who_has_no_key_for_it_says_nothing_of_whose_it_is(keks: list[KeyEncrypt
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     facts = bank_on(store, keks=keks).observe(SITE, BACKUP)
-    assert (facts.sealed, facts.manifest, facts.not_ours) == (True, True, "")
+    assert (facts.committed, facts.manifest, facts.not_ours) == (True, True, "")
     assert (facts.unreadable is not None) == bool(keks)
 
 
 def test_an_attempt_that_meets_a_plain_manifest_does_not_take_it_for_an_earlier_ones() -> None:
     """Not even one that says the content hash which we have computed."""
-    store, bank = planted(sealed=False)
+    store, bank = planted(committed=False)
     key = layout.manifest(SITE, BACKUP, VOLUME)
     forged = store.objects.pop(key)
     document = json.loads(forged)
@@ -266,7 +266,7 @@ def test_nothing_of_the_volume_is_in_the_clear() -> None:
 def test_a_copy_of_the_objects_and_one_key_is_enough() -> None:
     store = two_backups()
     other = KeyEncryptionKey(os.urandom(32))
-    add_kek(ring(store), other)
+    add_kek(key_ring(store), other)
     elsewhere = MemoryStore()
     for row in store.list_keys(""):
         body = store.get(row.key, row.size_bytes)
@@ -303,7 +303,7 @@ def test_what_a_newer_writer_requires_is_refused(changes: dict[str, Any]) -> Non
         store.objects = dict(whole)
         _stamped(store, key, **changes)
         with pytest.raises(CinderbankError) as raised:
-            read_all(store, ring(store))
+            read_all(store, key_ring(store))
         assert raised.value.reason == "BankFormatUnknown"
 
 
@@ -312,14 +312,14 @@ def test_what_a_newer_writer_says_besides_is_ignored() -> None:
     back_up(store, CONTENT, keks=[KEK])
     for key in _marks(store):
         _stamped(store, key, optional=["colours"], more={"a": 1})
-    assert read_all(store, ring(store)) == CONTENT
+    assert read_all(store, key_ring(store)) == CONTENT
 
 
 def test_an_older_reader_is_told_that_it_can_not_decrypt() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
-    seal = json.loads(store.objects[layout.commit_record(SITE, BACKUP, VOLUME)])
-    assert seal["format"]["required"] == ["encryption"]
+    commit_record = json.loads(store.objects[layout.commit_record(SITE, BACKUP, VOLUME)])
+    assert commit_record["format"]["required"] == ["encryption"]
     plain = MemoryStore()
     back_up(plain, CONTENT)
     for key in _marks(plain):
@@ -334,4 +334,4 @@ def test_a_newer_encryption_is_unsupported_not_corrupt() -> None:
     body[6] = 2
     store.spoil(key, bytes(body))
     with pytest.raises(Unsupported, match="newer cinderbank"):
-        read_all(store, ring(store))
+        read_all(store, key_ring(store))

@@ -38,10 +38,10 @@ def store(request):
     return VersionedMemoryStore(moves_times=request.param != "keeps-times", lists_late=request.param == "lists-late")
 
 
-def aged(store, nights=15, keeps=100, **options):
+def aged(store, days=15, keeps=100, **options):
     site = LockedSite(store, **options)
-    for _ in range(nights):
-        site.nights(1)
+    for _ in range(days):
+        site.days(1)
         if len(site.contents) > keeps:
             site.bank().delete(SITE, list(site.contents)[-keeps - 1])
     collect(store, SITE, site.bank().keys, GcRules(max_delete_percent=100))
@@ -109,7 +109,7 @@ def test_nothing_is_written_and_the_future_is_refused(store):
 def test_each_earlier_time_shows_its_backups_although_locks_were_extended_since(store, is_encrypted):
     site, times = LockedSite(store, is_encrypted=is_encrypted), []
     for _ in range(23):
-        site.nights(1)
+        site.days(1)
         times.append(store.now + HOUR)
     for count, at in list(enumerate(times, 1))[:-1:4]:
         bank, flaws = site.bank(at=at), []
@@ -193,8 +193,8 @@ def test_a_backup_whose_chunk_has_no_version_is_lost(store):
 def test_no_backup_can_be_forged_into_the_past_of_a_store_that_keeps_times():
     site = aged(store := VersionedMemoryStore(), 2)
     at, name = store.now, layout.commit_record(SITE, list(site.contents)[-1], VOLUME)
-    seal = CommitRecord.parse(store.objects[name], name)
-    forged = replace(seal, lock=DeclaredLock(seal.lock.retention, at - DAY))
+    commit_record = CommitRecord.parse(store.objects[name], name)
+    forged = replace(commit_record, lock=DeclaredLock(commit_record.lock.retention, at - DAY))
     store.put(layout.commit_record(SITE, BACKUP, VOLUME), forged.dump())
     assert listed(site.bank(at=at)) == list(site.contents)
 
@@ -220,13 +220,13 @@ def test_a_thief_who_moves_the_times_of_a_young_bank_but_not_of_its_header(store
 
 @pytest.mark.parametrize("part", ["/chunks/", "/index/"])
 @pytest.mark.parametrize("deletes", [False, True])
-def test_objects_that_are_hit_before_the_seal(store, part, deletes):
+def test_objects_that_are_hit_before_the_commit_record(store, part, deletes):
     site = aged(store, 2)
     site.change()
     site.transfer(made := site.new_id())
     for key in [key for key in store.objects if part in key]:
         store.delete_many([key]) if deletes else store.put(key, b"?" * len(store.objects[key]))
-    site.seal(made)
+    site.commit(made)
     assert [life.fate for life in lives_of(site)] == [BackupIntegrity.DAMAGED] * 3
     assert_all_come_back(site)
 
@@ -251,7 +251,7 @@ def test_old_damage_does_not_hold_the_time_back(store):
     site = aged(store, 1)
     [first] = site.contents
     store.delete_many([layout.chunk(SITE, first, 1, 0)])
-    later = site.nights(5)
+    later = site.days(5)
     store.now += HOUR
     store.delete_many(list(store.objects))
     assert_all_come_back(site, later)
@@ -266,7 +266,7 @@ def test_a_backup_that_cannot_be_read_does_not_hide_the_others(store):
     assert [life.fate for life in lives_of(site)] == [BackupIntegrity.WHOLE, BackupIntegrity.UNREADABLE]
 
 
-def test_a_backup_whose_seal_was_repaired_is_whole(store):
+def test_a_backup_whose_commit_record_was_repaired_is_intact(store):
     site = aged(store, 1)
     store.delete_many([key for key in store.objects if "seals/" in key])
     store.now += 12 * DAY

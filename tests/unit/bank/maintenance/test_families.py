@@ -104,7 +104,7 @@ def test_a_record_that_a_deletion_beyond_a_lost_link_has_outdated_is_renewed():
     bank.delete(unrelated)
     bank.store.now += timedelta(days=1)
     assert "repair" in bank.collect()[0]
-    assert bank.defects(mends=True) == [DefectKind.ROLL]
+    assert bank.defects(mends=True) == [DefectKind.DELETION_RECORD]
     assert (bank.collect(), bank.unneeded_chunks()) == ([], set())
 
 

@@ -21,7 +21,7 @@ from tests.fakes.backups import (
     VOLUME,
     back_up,
     bank_on,
-    reseal,
+    recommit,
     sample,
     write_chunks,
 )
@@ -47,7 +47,7 @@ def deleted_backup() -> MemoryStore:
     return store
 
 
-def deleted_lender() -> MemoryStore:
+def deleted_provider() -> MemoryStore:
     """The same, but OTHER_BACKUP has borrowed the first chunk of BACKUP."""
     store = MemoryStore()
     write(store, SITE, BACKUP, sample("trt"))
@@ -103,14 +103,14 @@ DECISIVE = (layout.manifest(SITE, OTHER_BACKUP, VOLUME), layout.index_part(SITE,
 @pytest.mark.parametrize("key", DECISIVE)
 @pytest.mark.parametrize("damage", [b"{}", b"not json", b""])
 def test_what_can_not_be_read_keeps_its_volume(key: str, damage: bytes) -> None:
-    store = deleted_lender()
+    store = deleted_provider()
     store.spoil(key, damage)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
 
 @pytest.mark.parametrize("key", DECISIVE)
 def test_what_is_lost_keeps_its_volume(key: str) -> None:
-    store = deleted_lender()
+    store = deleted_provider()
     store.lose(key)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
@@ -134,7 +134,7 @@ def test_what_lost_one_copy_decides_as_before(key: str, place: Callable[[str], s
 
 def test_a_newer_format_is_told_as_one() -> None:
     store = deleted_backup()
-    reseal(store, b'"required":[]', b'"required":["packs"]', OTHER_BACKUP)
+    recommit(store, b'"required":[]', b'"required":["packs"]', OTHER_BACKUP)
     before = of(store, BACKUP)
     refusal = run(store).refusal
     assert refusal is not None
@@ -163,7 +163,7 @@ def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
     assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
-def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_waits() -> None:
+def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_deletion_record_waits() -> None:
     volume = Volume(CONTENT)
     for number in (0, 1):
         volume.back_up(number)
@@ -249,9 +249,9 @@ def test_a_dead_session_with_a_whole_manifest_is_kept_and_told() -> None:
     for _ in range(3):
         store.now += timedelta(days=31)
         report = run(store)
-        assert (report.unsealed_backups, report.broken_sessions, report.freed_objects) == (1, 0, 0)
+        assert (report.uncommitted_backups, report.broken_sessions, report.freed_objects) == (1, 0, 0)
     assert of(store, BACKUP) == before
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     assert bank.find(BACKUP) is not None
 
 
@@ -301,20 +301,20 @@ def test_a_pinned_backup_without_any_chunk_goes_when_its_reader_has_ended() -> N
     assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
-def test_a_tomb_is_kept_for_thirty_days_after_the_last_of_the_data() -> None:
+def test_a_tombstone_is_kept_for_thirty_days_after_the_last_of_the_data() -> None:
     store = deleted_backup()
     store.now += timedelta(days=40)
     run(store)
-    tomb = layout.tombstone(SITE, BACKUP)
-    assert store.modified[tomb] == store.now
+    tombstone = layout.tombstone(SITE, BACKUP)
+    assert store.modified[tombstone] == store.now
     store.now += timedelta(days=29)
-    assert run(store).removed_tombs == 0
+    assert run(store).removed_tombstones == 0
     store.now += timedelta(days=2)
-    assert run(store).removed_tombs == 1
+    assert run(store).removed_tombstones == 1
     assert of(store, BACKUP) == set()
 
 
-def test_leftovers_of_earlier_attempts_go_a_month_after_the_seal() -> None:
+def test_leftovers_of_earlier_attempts_go_a_month_after_the_commit_record() -> None:
     store = MemoryStore()
     back_up(store, CONTENT)
     kept = of(store, BACKUP)

@@ -48,7 +48,7 @@ def transfer(bank: StoredBank, content: bytes, backup_id: BackupId) -> int:
     work = replace(backup_transfer(content), backup_id=backup_id)
     meter = ProgressMeter(len(content), lambda progress: None)
     run_backup(work, bank, glance.api(), meter, Geometry(len(content), CHUNK, 2))
-    bank.seal(SITE, backup_id, VOLUME)
+    bank.commit(SITE, backup_id, VOLUME)
     return bank.observe(SITE, backup_id).reused_bytes or 0
 
 
@@ -73,7 +73,7 @@ def test_an_unchanged_volume_stores_nothing_also_under_a_new_data_key(how: str) 
     assert read_all(store, bank.keys, backup_id=OTHER_BACKUP) == CONTENT
 
 
-def test_a_plain_backup_lends_nothing_to_an_encrypted_one() -> None:
+def test_a_plain_backup_offers_no_chunks_to_an_encrypted_one() -> None:
     store = MemoryStore()
     transfer(bank_on(store), CONTENT, BACKUP)
     bank = bank_on(store, keks=[KEK], accepts_plain=True)
@@ -81,7 +81,7 @@ def test_a_plain_backup_lends_nothing_to_an_encrypted_one() -> None:
     assert read_all(store, bank.keys, backup_id=OTHER_BACKUP) == CONTENT
 
 
-def test_a_base_that_was_deleted_and_collected_leaves_what_was_borrowed() -> None:
+def test_a_base_that_was_deleted_and_collected_leaves_what_was_reused() -> None:
     store = MemoryStore()
     transfer(bank_on(store, keks=[KEK]), CONTENT, BACKUP)
     bank = later(store, KEK)
@@ -134,7 +134,7 @@ def test_a_lost_data_key_is_no_damage_and_nobody_is_told_to_delete() -> None:
     assert read_all(store, bank_on(store, keks=[KEK]).keys, backup_id=OTHER_BACKUP) == CHANGED
 
 
-def test_a_lost_data_key_of_borrowed_chunks_only_is_no_damage_either() -> None:
+def test_a_lost_data_key_of_reused_chunks_only_is_no_damage_either() -> None:
     """Neither manifest nor new chunks are under the second of three data keys."""
     store = MemoryStore()
     transfer(bank_on(store, keks=[KEK]), CONTENT, BACKUP)

@@ -20,7 +20,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 
 CONTENT = sample("tzrsrtr", tail=100)
-SEAL = layout.commit_record(SITE, BACKUP, VOLUME)
+COMMIT_RECORD = layout.commit_record(SITE, BACKUP, VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUP, VOLUME)
 
 
@@ -66,10 +66,10 @@ def test_each_copy_comes_back_byte_for_byte(store: MemoryStore) -> None:
 
 
 def test_copies_of_a_backup_that_is_deleted_meanwhile_stay_away(store: MemoryStore) -> None:
-    del store.objects[SEAL]
+    del store.objects[COMMIT_RECORD]
 
     def delete_meanwhile(number: int, verb: str, key: str) -> None:
-        if (verb, key) == ("PUT", SEAL):
+        if (verb, key) == ("PUT", COMMIT_RECORD):
             store.before_request = lambda number, verb, key: None
             bank_on(store).delete(SITE, BACKUP)
 
@@ -90,16 +90,16 @@ def test_a_removed_key_never_comes_back() -> None:
 
 
 @pytest.mark.parametrize("how", ["lost", "damaged", "void"])
-def test_a_whole_backup_without_its_seal_is_sealed(store: MemoryStore, how: str) -> None:
+def test_a_whole_backup_without_its_commit_record_is_committed(store: MemoryStore, how: str) -> None:
     whole = dict(store.objects)
     if how == "damaged":
-        store.spoil(SEAL)
+        store.spoil(COMMIT_RECORD)
     else:
-        store.lose(SEAL)
+        store.lose(COMMIT_RECORD)
     if how == "void":
-        store.objects[SEAL] = VOID_RECORD.dump()
+        store.objects[COMMIT_RECORD] = VOID_RECORD.dump()
     [told] = run(store, mends=False)
-    assert (told.kind, told.mendable) == (DefectKind.SEAL, True)
+    assert (told.kind, told.mendable) == (DefectKind.COMMIT_RECORD, True)
     assert "`cinderbank bank repair --run`" in told.problem
     run(store)
     assert store.objects == whole
@@ -110,23 +110,23 @@ def test_a_dead_session_with_its_manifest_becomes_the_backup_that_it_is() -> Non
     bank = bank_on(store)
     bank.open_session(SITE, BACKUP, VOLUME)
     write_chunks(store, CONTENT, bank_id=bank.open().bank_id)
-    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.SEAL] == [], "somebody works at it"
+    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.COMMIT_RECORD] == [], "somebody works at it"
     store.now += timedelta(days=2)
-    assert [flaw.kind for flaw in run(store) if flaw.kind is not DefectKind.COPY] == [DefectKind.SEAL]
-    assert bank.observe(SITE, BACKUP).sealed
+    assert [flaw.kind for flaw in run(store) if flaw.kind is not DefectKind.COPY] == [DefectKind.COMMIT_RECORD]
+    assert bank.observe(SITE, BACKUP).committed
     assert not [key for key in store.objects if "/intents/" in key]
 
 
-def test_what_has_lost_a_chunk_is_not_sealed_and_says_what_to_do(store: MemoryStore) -> None:
-    store.lose(SEAL)
+def test_what_has_lost_a_chunk_is_not_committed_and_says_what_to_do(store: MemoryStore) -> None:
+    store.lose(COMMIT_RECORD)
     del store.objects[layout.chunk(SITE, BACKUP, 1, 2)]
     [told] = run(store)
     assert not told.mendable
     assert f"cinderbank bank delete {BACKUP}" in told.problem
-    assert SEAL not in store.objects
+    assert COMMIT_RECORD not in store.objects
 
 
-def test_who_borrowed_what_a_collection_may_free_is_not_sealed() -> None:
+def test_who_reused_what_a_gc_may_free_is_not_committed() -> None:
     """The session was voided, its base deleted and rolled without it; then its manifest came."""
     volume = Volume(sample("rtrs"))
     store = volume.store
@@ -141,27 +141,27 @@ def test_who_borrowed_what_a_collection_may_free_is_not_sealed() -> None:
     store.objects.update({key: body for key, body in late.items() if "/seals/" not in key})
     store.now += timedelta(days=2)
     told = [flaw for flaw in run(store) if flaw.key == manifest]
-    assert [(flaw.kind, flaw.mendable) for flaw in told] == [(DefectKind.SEAL, False)]
+    assert [(flaw.kind, flaw.mendable) for flaw in told] == [(DefectKind.COMMIT_RECORD, False)]
     assert BACKUPS[0] in told[0].problem
     assert layout.commit_record(SITE, BACKUPS[1], VOLUME) not in store.objects
 
 
-def test_a_lost_roll_is_made_anew_and_the_space_is_freed() -> None:
+def test_a_lost_deletion_record_is_made_anew_and_the_space_is_freed() -> None:
     volume = Volume(sample("rtrs"))
     store = volume.store
     volume.back_up(0)
     volume.write(0, b"?" * CHUNK)
     volume.back_up(1)
     bank_on(store).delete(SITE, BACKUPS[0])
-    rolls = [key for key in store.objects if "/rolls/" in key]
-    assert rolls
-    for key in rolls:
+    deletion_records = [key for key in store.objects if "/rolls/" in key]
+    assert deletion_records
+    for key in deletion_records:
         del store.objects[key]
-    told = [flaw for flaw in run(store) if flaw.kind is DefectKind.ROLL]
+    told = [flaw for flaw in run(store) if flaw.kind is DefectKind.DELETION_RECORD]
     assert [flaw.mendable for flaw in told] == [True]
     assert [key for key in store.objects if "/rolls/" in key]
     assert volume.read(1) == volume.contents[1]
-    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.ROLL] == []
+    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.DELETION_RECORD] == []
 
 
 def test_what_nothing_explains_is_told_and_kept(store: MemoryStore) -> None:
@@ -199,25 +199,25 @@ def test_a_backup_that_is_completed_after_the_listing_has_its_manifest(store: Me
     assert store.objects == whole
 
 
-@pytest.mark.parametrize("copy", [SEAL, layout.second_copy(SEAL)])
-def test_a_backup_is_listed_while_one_copy_of_its_seal_is_there(store: MemoryStore, copy: str) -> None:
+@pytest.mark.parametrize("copy", [COMMIT_RECORD, layout.second_copy(COMMIT_RECORD)])
+def test_a_backup_is_listed_while_one_copy_of_its_commit_record_is_there(store: MemoryStore, copy: str) -> None:
     del store.objects[copy]
     found, _ = listing.list_newest_first(store, 10)
     assert [(entry.backup_id, entry.problem) for entry in found] == [(BACKUP, None)]
 
 
-def test_the_seal_of_another_backup_in_the_place_of_its_own_is_found(store: MemoryStore) -> None:
+def test_the_commit_record_of_another_backup_in_the_place_of_its_own_is_found(store: MemoryStore) -> None:
     """A seal does not say whose it is. The second copy is right, and a restore goes on by it."""
     other = BACKUPS[3]
     back_up(store, sample("tt"), backup_id=other)
     whole = dict(store.objects)
-    store.objects[SEAL] = whole[layout.commit_record(SITE, other, VOLUME)]
+    store.objects[COMMIT_RECORD] = whole[layout.commit_record(SITE, other, VOLUME)]
     assert BackupReader.open(store, SITE, BACKUP).geometry.size_bytes == len(CONTENT)
     [told] = run(store)
-    assert (told.kind, told.key, store.objects) == (DefectKind.COPY, SEAL, whole)
+    assert (told.kind, told.key, store.objects) == (DefectKind.COPY, COMMIT_RECORD, whole)
 
 
-def test_the_tomb_of_another_backup_does_not_move_a_session_to_its_volume() -> None:
+def test_the_tombstone_of_another_backup_does_not_move_a_session_to_its_volume() -> None:
     """Else repair writes a roll that the next collection takes away, again and again."""
     store = MemoryStore()
     volume = Volume(CONTENT, store=store)
@@ -232,7 +232,7 @@ def test_the_tomb_of_another_backup_does_not_move_a_session_to_its_volume() -> N
     assert run(store) == []
 
 
-def test_backups_that_have_lost_their_seals_and_a_roll_are_mended_at_once() -> None:
+def test_backups_that_have_lost_their_commit_records_and_a_deletion_record_are_mended_at_once() -> None:
     """Whether one may be sealed is judged by the rolls: these come first, also where nothing is written."""
     store = MemoryStore()
     volume = Volume(CONTENT, store=store)
@@ -247,7 +247,7 @@ def test_backups_that_have_lost_their_seals_and_a_roll_are_mended_at_once() -> N
     for mends in (False, True):
         found = run(store, mends=mends)
         assert [(flaw.kind, flaw.mendable) for flaw in found] == [
-            (DefectKind.ROLL, True), (DefectKind.SEAL, True), (DefectKind.SEAL, True),
+            (DefectKind.DELETION_RECORD, True), (DefectKind.COMMIT_RECORD, True), (DefectKind.COMMIT_RECORD, True),
         ]  # fmt: skip
     assert run(store) == []
 
@@ -275,7 +275,7 @@ def test_an_object_that_is_larger_than_any_of_ours_stops_nothing(part: str) -> N
 
 def test_an_object_of_a_newer_version_is_told_and_hides_no_other_flaw(store: MemoryStore) -> None:
     del store.objects[MANIFEST]
-    store.rewrite(SEAL, b'"major":1', b'"major":2')
+    store.rewrite(COMMIT_RECORD, b'"major":1', b'"major":2')
     back_up(store, sample("tt"), backup_id=BACKUPS[3])
     store.put(
         layout.tombstone(SITE, BACKUP),

@@ -21,7 +21,7 @@ def pairs(store):
     ("harm", "encrypted", "which"),
     sampled(product(("lost", "short", "archived"), (True, False), (0, 1)), 4, unpack=True),
 )
-def test_a_collection_restores_one_copy_of_every_small_object(encrypted, harm, which):
+def test_a_gc_restores_one_copy_of_every_small_object(encrypted, harm, which):
     whole = make(encrypted=encrypted)
     if encrypted:
         rotate_kek(whole.bank(PARIS).keys, whole.keks[0].id, KEK)

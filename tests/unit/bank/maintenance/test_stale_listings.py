@@ -21,7 +21,7 @@ from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.bank.verify.store_check import list_writers, register_writer
 from cinderbank.controllers.bank.copies import ExpiredCopy, compare_banks
 from cinderbank.errors import BrokenInvariant, InvalidSpec, SourceGone, StoreFull, Unavailable, Unsupported
-from tests.crash.bank.actors import Invariant, Lost, collection, needs, sealed_backups, write
+from tests.crash.bank.actors import Invariant, Lost, committed_backups, needs, run_gc, write
 from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.crash.bank.whole_bank import DAY, chunks, numbered
 from tests.fakes.backups import READER, SITE, VOLUME, back_up, bank_on
@@ -96,10 +96,10 @@ def settle_deletion_of_old(store):
 def test_space_is_freed_after_eight_days_and_the_report_says_so(store):
     settle_deletion_of_old(store)
     store.now -= timedelta(minutes=2)
-    report = collection(store, SITE)
+    report = run_gc(store, SITE)
     assert (report.deferred_backups, report.freed_bytes, report.kept, report.complete) == (1, 0, [], True)
     store.now += timedelta(minutes=2)
-    assert collection(store, SITE).deferred_backups == 0
+    assert run_gc(store, SITE).deferred_backups == 0
     assert len(stored_chunks(store, OLD)) == 2
     assert read_backup(store, BASE) == chunks("abx")
     assert [record.live for _, record in read_deletion_records(store, SITE)] == [{BASE}]
@@ -112,7 +112,7 @@ def test_daily_deletions_do_not_postpone_each_other(store):
         make(store, numbered(day + 1), "".join(content), *([numbered(day)] if day else []))
         delete(store, numbered(day))
         store.now += timedelta(hours=1)
-        report = collection(store, SITE)
+        report = run_gc(store, SITE)
         assert (report.deferred_backups, report.kept) == (min(day, 8), [])
         assert len(stored_chunks(store)) == len(content) + min(day, 8)
         assert sum("/intents/" in key for key in store.objects) == min(day + 1, 8)
@@ -129,7 +129,7 @@ def test_an_unlisted_backup_keeps_what_it_reuses_through_a_deleted_one(store, un
         redundancy.delete(store, [layout.manifest(SITE, BASE, VOLUME)])
     with store.missing(unlisted):
         delete(store, BASE)
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert read_backup(store, NEW) == chunks("abx")
 
 
@@ -147,13 +147,13 @@ def test_a_backup_that_ends_long_after_its_base_was_deleted_is_found_by_its_inte
             scheduler.until(writer, "PUT", "/intents/")
         else:
             scheduler.finish(writer)
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert read_backup(store, NEW) == chunks("ab")
 
 
-def test_a_collection_that_has_planned_for_over_a_day_deletes_nothing(store, scheduler):
+def test_a_gc_that_has_planned_for_over_a_day_deletes_nothing(store, scheduler):
     settle_deletion_of_old(store)
-    slow = scheduler.start("gc", partial(collection, site=SITE))
+    slow = scheduler.start("gc", partial(run_gc, site=SITE))
     scheduler.until(slow, "GET", "/manifest")
     store.now += timedelta(hours=25)
     with pytest.raises(Unavailable, match="run it again"):
@@ -170,27 +170,27 @@ def test_a_tombstone_that_is_only_listed_deletes_nothing(store):
     with store.missing():
         redundancy.put(store, name, commit_record)
         store.delete_many([layout.tombstone(SITE, BASE)])
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert read_backup(store, BASE) == chunks("ab")
 
 
 def test_a_repeated_deletion_keeps_what_its_unlisted_record_says(store):
     settle_deletion_of_old(store)
-    collection(store, SITE)
+    run_gc(store, SITE)
     with store.missing():
         delete(store, BASE)
         delete(store, BASE)
     store.now += SETTLED
-    assert collection(store, SITE).kept == []
+    assert run_gc(store, SITE).kept == []
     assert stored_chunks(store) == set()
 
 
 def test_a_lost_tombstone_only_delays_the_space(store):
     settle_deletion_of_old(store)
     store.delete_many([layout.tombstone(SITE, OLD)])
-    assert collection(store, SITE).deferred_backups == 1
+    assert run_gc(store, SITE).deferred_backups == 1
     store.now += SETTLED
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert len(stored_chunks(store, OLD)) == 2
 
 
@@ -199,13 +199,13 @@ def test_an_unlisted_backup_is_found_by_its_id(store):
     with store.missing("/seals/", "/backups/"):
         make(store, NEW, "ab")
     facts = bank.observe(SITE, NEW)
-    assert (facts.sealed, facts.intent) == (True, False)
+    assert (facts.committed, facts.intent) == (True, False)
     assert bank.find(NEW).backup_id == NEW
     assert repair(store, mends=False) == []
     with pytest.raises(BrokenInvariant):
         bank.discard(SITE, NEW)
     delete(store, NEW)
-    assert sealed_backups(store) == []
+    assert committed_backups(store) == []
 
 
 def test_a_closed_intent_is_no_running_session(store, scheduler):
@@ -267,7 +267,7 @@ def test_the_share_limit_does_not_hold_back_what_a_deletion_frees_elsewhere(stor
     make(store, BASE, "ab")
     delete(store, BASE)
     store.now += SETTLED
-    assert collection(store, SITE, GcRules()).refusal is None
+    assert run_gc(store, SITE, GcRules()).refusal is None
     assert stored_chunks(store) == set()
 
 
@@ -288,7 +288,7 @@ def test_the_last_copy_stays_while_a_newer_backup_may_be_unlisted(store):
     delete(store, NEW)
     for _ in range(2):
         store.now += SETTLED
-        collection(store, SITE)
+        run_gc(store, SITE)
     assert compare() == ([], [ExpiredCopy(OLD, OLD)])
 
 
@@ -305,9 +305,9 @@ def test_a_reader_whose_heartbeats_are_unlisted_keeps_its_pin(store):
     make(store, BASE, "ab")
     bank_on(store).pin(SITE, BASE, READER)
     store.now += 7 * DAY
-    assert collection(store, SITE).broken_readers == 0
+    assert run_gc(store, SITE).broken_readers == 0
     store.now += 2 * DAY
-    assert collection(store, SITE).broken_readers == 1
+    assert run_gc(store, SITE).broken_readers == 1
 
 
 def test_another_cluster_does_not_seem_to_have_stopped(store):
@@ -325,7 +325,7 @@ def test_a_full_store_refuses_new_deletions_and_frees_settled_ones(store):
     with pytest.raises(StoreFull, match="--listings-are-current"):
         delete(store, BASE)
     assert store.objects == before
-    collection(store, SITE)
+    run_gc(store, SITE)
     assert len(stored_chunks(store, OLD)) == 2
 
 
@@ -341,7 +341,7 @@ def test_chunks_of_an_unknown_volume_are_not_discarded(store):
 
 
 @pytest.mark.parametrize("is_base_deleted", [False, True])
-def test_a_repair_commits_only_what_no_collection_can_be_deleting(store, is_base_deleted):
+def test_a_repair_commits_only_what_no_gc_can_be_deleting(store, is_base_deleted):
     make(store, BASE, "ab")
     make(store, NEW, "ax", BASE)
     if is_base_deleted:
@@ -384,7 +384,7 @@ def live_through_months(seed, *, is_recognized=True):
     try:
         for number in range(1, 80):
             missed = [chance.sample(folders, chance.choice((0, 5, 7, 7))) for _ in range(3)]
-            backups = [key.backup_id for key in sealed_backups(store)]
+            backups = [key.backup_id for key in committed_backups(store)]
             event = chance.choice(
                 ("backup", "backup", "start", "finish", "delete", "delete", "gc", "gc", "wait", "repair")
             )
@@ -399,7 +399,7 @@ def live_through_months(seed, *, is_recognized=True):
             elif event == "delete" and backups:
                 delete(store, chance.choice(backups[:2]))
             elif event == "gc":
-                collection(store, SITE)
+                run_gc(store, SITE)
             elif event == "repair":
                 repair(store)
             elif event == "wait":
@@ -419,10 +419,10 @@ def test_random_histories_lose_no_backup_and_leak_no_chunk(seed):
     store = live_through_months(seed)
     for _ in range(2):
         store.now += 31 * DAY
-        report = collection(store, SITE)
+        report = run_gc(store, SITE)
     Invariant(store).check()
     assert (report.kept, repair(store, mends=False)) == ([], [])
-    assert stored_chunks(store) <= set().union(*(needs(store, key) for key in sealed_backups(store)))
+    assert stored_chunks(store) <= set().union(*(needs(store, key) for key in committed_backups(store)))
 
 
 def test_the_same_histories_lose_backups_on_a_store_that_is_not_recognized():

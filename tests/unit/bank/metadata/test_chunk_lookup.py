@@ -47,8 +47,8 @@ def test_a_group_is_asked_in_any_order_and_each_page_is_listed_once(prefetched: 
 
 
 def test_a_thousand_sessions_are_listed_once_and_side_by_side() -> None:
-    refs = [AttemptRef(SITE, backup_id(0, night), 1) for night in range(1000)]
-    store = store_with({ref: range(night, 3000, 1000) for night, ref in enumerate(refs)})
+    refs = [AttemptRef(SITE, backup_id(0, day), 1) for day in range(1000)]
+    store = store_with({ref: range(day, 3000, 1000) for day, ref in enumerate(refs)})
     listing = ChunkListing(store)
 
     def look() -> None:
@@ -77,7 +77,7 @@ def test_a_header_is_read_once() -> None:
     store.archive(layout.chunk(*FIRST, 7))
     listing = ChunkListing(store)
     for number in [*range(19, 9, -1), *range(20), *range(20)]:
-        assert listing.may_lend_object(FIRST, number, len(store.objects[key]), None) == (number != 7)
+        assert listing.may_reuse_object(FIRST, number, len(store.objects[key]), None) == (number != 7)
     assert sum(verb == "GET" for verb, _ in store.requests) == 20
 
 

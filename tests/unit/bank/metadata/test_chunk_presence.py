@@ -36,7 +36,7 @@ def chunk(index: int) -> str:
 def test_all_are_there(store: MemoryStore) -> None:
     found = look(store)
     assert found == ChunkPresence(total=7, looked=7, missing=0)
-    assert found.is_whole
+    assert found.is_intact
     assert [verb for verb, key in store.requests if "/chunks/" in key] == ["LIST"]
 
 
@@ -45,7 +45,7 @@ def test_what_is_gone_empty_or_too_long_is_missing(store: MemoryStore) -> None:
     store.objects[chunk(2)] = b""
     store.objects[chunk(3)] = bytes(1 << 20)
     assert look(store) == ChunkPresence(total=7, looked=7, missing=3)
-    assert not look(store).is_whole
+    assert not look(store).is_intact
 
 
 def test_what_a_check_found_damaged_is_missing(store: MemoryStore) -> None:
@@ -56,24 +56,24 @@ def test_what_a_check_found_damaged_is_missing(store: MemoryStore) -> None:
     store.objects[chunk(4)] = bytes(len(whole))
     assert look(store).missing == 1
     store.objects[chunk(4)] = whole
-    assert look(store).is_whole, "it was put back from a copy: the old report must not refuse a restore"
+    assert look(store).is_intact, "it was put back from a copy: the old report must not refuse a restore"
 
 
 def test_an_index_that_does_not_hold_ends_the_look(store: MemoryStore) -> None:
     part = layout.index_part(SITE, BACKUP, VOLUME, 1, 1)
     del store.objects[part]
-    assert look(store).is_whole, "its second copy is there"
+    assert look(store).is_intact, "its second copy is there"
     del store.objects[layout.second_copy(part)]
     found = look(store)
     assert (found.total, found.looked) == (7, 3)
     assert part in found.problem
-    assert not found.is_whole
+    assert not found.is_intact
 
 
 def test_it_is_bounded(store: MemoryStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reader, "MAX_CHECKED_CHUNKS", 5)
     assert look(store) == ChunkPresence(total=7, looked=5, missing=0)
-    assert not look(store).is_whole
+    assert not look(store).is_intact
 
 
 def test_a_slow_bank_is_looked_at_as_far_as_the_time_goes(store: MemoryStore) -> None:
@@ -89,8 +89,8 @@ def test_a_folder_full_of_others_is_looked_through_as_far_as_the_time_goes(store
     folder = chunk(0).rsplit("/", 1)[0]
     for number in range(200):
         store.put(f"{folder}/!{number:03d}", b"")
-    ticks = iter(range(10_000))
-    found = bank_on(store, now=lambda: NOW + timedelta(seconds=next(ticks))).find_chunks(SITE, BACKUP)
+    reconciliations = iter(range(10_000))
+    found = bank_on(store, now=lambda: NOW + timedelta(seconds=next(reconciliations))).find_chunks(SITE, BACKUP)
     assert found == ChunkPresence(total=7, looked=0, missing=0)
 
 

@@ -40,10 +40,10 @@ class Theft:
         back_up(self.store, CONTENT, keks=[self.stolen])
         self.bank_id = bank_on(self.store).open().bank_id
         self.store.after_request = self._watch
-        rotate_kek(self.ring(self.stolen), self.stolen.id, self.new)
+        rotate_kek(self.key_ring(self.stolen), self.stolen.id, self.new)
         self.store.after_request = lambda count, verb, key: None
 
-    def ring(self, *keks: KeyEncryptionKey) -> Keyring:
+    def key_ring(self, *keks: KeyEncryptionKey) -> Keyring:
         found = bank_on(self.store, keks=keks).keys
         assert found is not None
         return found
@@ -86,10 +86,10 @@ class Theft:
         """The operator makes a backup, with or without the thief between any two of its requests."""
         back_up(self.store, CONTENT, backup_id=OTHER_BACKUP, keks=operator_has, **options)
         written = [key for key in self.store.objects if OTHER_BACKUP in key]
-        sealed = [key for key in written if is_envelope(self.store.objects[key])]
-        assert len(sealed) > 4
-        assert not [key for key in sealed if self.reads(key)]
-        assert read_all(self.store, self.ring(self.new), backup_id=OTHER_BACKUP) == CONTENT
+        committed = [key for key in written if is_envelope(self.store.objects[key])]
+        assert len(committed) > 4
+        assert not [key for key in committed if self.reads(key)]
+        assert read_all(self.store, self.key_ring(self.new), backup_id=OTHER_BACKUP) == CONTENT
 
 
 def delete_the_new_data_key(theft: Theft) -> None:
@@ -168,7 +168,7 @@ def test_what_the_thief_planted_for_an_unwarned_operator_is_worth_nothing_once_i
     theft = Theft()
     delete_the_new_data_key_and_every_mark(theft)
     planted = theft.plant(int(NOW.timestamp() * 1000) + 10_000)
-    both = theft.ring(theft.stolen, theft.new)
+    both = theft.key_ring(theft.stolen, theft.new)
     assert both.writing().current == planted, "this is what dropping the key, and the memory, are for"
     theft.assert_learns_nothing(theft.new)
 
@@ -178,10 +178,10 @@ def test_what_is_remembered_outside_holds_when_the_bucket_lost_all_marks() -> No
     store, stolen, new = MemoryStore(), *(KeyEncryptionKey(os.urandom(32)) for _ in range(2))
     back_up(store, CONTENT, keks=[stolen, new])
     before = dict(store.objects)
-    ring = bank_on(store, keks=[new]).keys
-    assert ring is not None
-    remove_kek(ring, stolen.id)
-    remembered = check_keys(store, ring).data_key_id
+    key_ring = bank_on(store, keks=[new]).keys
+    assert key_ring is not None
+    remove_kek(key_ring, stolen.id)
+    remembered = check_keys(store, key_ring).data_key_id
     assert remembered == max(list_keys(store).wrapped)
     store.objects = before
     first = max(list_keys(store).wrapped)
@@ -225,15 +225,15 @@ def test_a_mark_that_the_thief_puts_for_the_good_key_stops_backups_and_loses_not
     mark = to_json({"key_encryption_key": theft.new.id}, RETIRED_NAME)
     theft.store.objects[layout.retired_key(theft.new.id)] = mark
     with pytest.raises(InvalidSpec) as raised:
-        theft.ring(theft.new).writing()
+        theft.key_ring(theft.new).writing()
     assert raised.value.reason == "BankKeyRetired"
     assert set(before) < set(theft.at_keys())
-    assert read_all(theft.store, theft.ring(theft.new)) == CONTENT
+    assert read_all(theft.store, theft.key_ring(theft.new)) == CONTENT
     # The way out that the message names.
     assert "key generate" in raised.value.message
     assert "key add" in raised.value.message
     third = KeyEncryptionKey(os.urandom(32))
-    assert add_kek(theft.ring(theft.new), third) == 2
+    assert add_kek(theft.key_ring(theft.new), third) == 2
     theft.new = third
     theft.assert_learns_nothing(third)
 
@@ -242,11 +242,11 @@ def test_a_removed_key_that_was_put_back_is_told_and_goes_again() -> None:
     theft = Theft()
     theft.store.objects.update({key: body for key, body in theft.copies[0].items() if theft.stolen.id in key})
     theft.plant(int(NOW.timestamp() * 1000) + 10_000)
-    ring = theft.ring(theft.new)
-    told = check_keys(theft.store, ring).problems
+    key_ring = theft.key_ring(theft.new)
+    told = check_keys(theft.store, key_ring).problems
     assert any(theft.stolen.id in problem and "key remove" in problem for problem in told)
-    assert remove_kek(ring, theft.stolen.id) == 1
-    assert check_keys(theft.store, ring).problems == ()
+    assert remove_kek(key_ring, theft.stolen.id) == 1
+    assert check_keys(theft.store, key_ring).problems == ()
     theft.assert_learns_nothing(theft.new)
 
 
@@ -264,8 +264,8 @@ def test_the_thief_at_work_between_any_two_requests_of_a_backup() -> None:
     theft.store.after_request = at_once
     with suppress(CinderbankError):  # he can stop backups: he can delete everything
         back_up(theft.store, CONTENT, backup_id=OTHER_BACKUP, keks=[theft.new])
-    sealed = [key for key, body in theft.store.objects.items() if OTHER_BACKUP in key and is_envelope(body)]
-    assert not [key for key in sealed if theft.reads(key)]
+    committed = [key for key, body in theft.store.objects.items() if OTHER_BACKUP in key and is_envelope(body)]
+    assert not [key for key in committed if theft.reads(key)]
 
 
 def test_a_data_key_is_renewed_only_where_every_key_that_opens_it_is_at_hand() -> None:

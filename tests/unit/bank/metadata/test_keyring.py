@@ -32,7 +32,7 @@ A, B, C = (KeyEncryptionKey(os.urandom(32)) for _ in range(3))
 CONTENT = sample("tzrs", tail=99)
 
 
-def ring(store: MemoryStore, *keks: KeyEncryptionKey) -> Keyring:
+def key_ring(store: MemoryStore, *keks: KeyEncryptionKey) -> Keyring:
     found = bank_on(store, keks=keks).keys
     assert found is not None
     return found
@@ -40,7 +40,7 @@ def ring(store: MemoryStore, *keks: KeyEncryptionKey) -> Keyring:
 
 def reads(store: MemoryStore, *keks: KeyEncryptionKey, backup_id: BackupId = BACKUP) -> bool:
     try:
-        return read_all(store, ring(store, *keks), backup_id=backup_id) == CONTENT
+        return read_all(store, key_ring(store, *keks), backup_id=backup_id) == CONTENT
     except InvalidSpec as error:
         assert error.reason == "BankKeyWrong"
         return False
@@ -61,7 +61,7 @@ def test_every_key_alone_restores() -> None:
 def test_with_one_key_removed_the_other_restores_all() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
-    assert remove_kek(ring(store, B), A.id) == 1
+    assert remove_kek(key_ring(store, B), A.id) == 1
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[B])
     for backup_id in (BACKUP, OTHER_BACKUP):
         assert reads(store, B, backup_id=backup_id)
@@ -72,7 +72,7 @@ def test_after_a_rotation_the_old_key_opens_nothing_old_or_new() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A])
     chunks = {key: body for key, body in store.objects.items() if "/chunks/" in key}
-    assert rotate_kek(ring(store, A), A.id, B) == 1
+    assert rotate_kek(key_ring(store, A), A.id, B) == 1
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[B])
     for backup_id in (BACKUP, OTHER_BACKUP):
         assert reads(store, B, backup_id=backup_id)
@@ -85,7 +85,7 @@ def test_who_kept_the_old_key_and_an_old_copy_reads_nothing_that_came_later() ->
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A])
     stolen = {key: body for key, body in store.objects.items() if key.startswith("keys/")}
-    rotate_kek(ring(store, A), A.id, B)
+    rotate_kek(key_ring(store, A), A.id, B)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[B])
     store.objects.update(stolen)
     assert not reads(store, A, backup_id=OTHER_BACKUP)
@@ -95,7 +95,7 @@ def test_a_rotation_that_was_interrupted_anywhere_is_finished_by_the_next_call()
     whole = MemoryStore()
     back_up(whole, CONTENT, keks=[A])
     before = dict(whole.objects)
-    rotate_kek(ring(whole, A), A.id, B)
+    rotate_kek(key_ring(whole, A), A.id, B)
     requests = len(whole.requests)
     for stop in range(requests):
         store = MemoryStore()
@@ -107,11 +107,11 @@ def test_a_rotation_that_was_interrupted_anywhere_is_finished_by_the_next_call()
 
         store.after_request = die
         try:
-            rotate_kek(ring(store, A), A.id, B)
+            rotate_kek(key_ring(store, A), A.id, B)
         except KeyboardInterrupt:
             assert reads(store, A) or reads(store, B)
         store.after_request = lambda count, verb, key: None
-        rotate_kek(ring(store, A), A.id, B)
+        rotate_kek(key_ring(store, A), A.id, B)
         assert reads(store, B)
         assert not reads(store, A)
         assert A.id not in list_keys(store).kek_ids
@@ -123,14 +123,14 @@ def test_a_key_is_not_removed_unless_another_one_in_hand_opens_all() -> None:
     before = dict(store.objects)
     for held in ([A], [C], [A, C]):
         with refusal("BankKeyInUse") as raised:
-            remove_kek(ring(store, *held), A.id)
+            remove_kek(key_ring(store, *held), A.id)
         assert B.id in str(raised.value)
         assert store.objects == before
     with refusal("BankKeyInUse") as raised:
-        remove_kek(ring(store, A, B), A.id, also_removed=[B.id])
+        remove_kek(key_ring(store, A, B), A.id, also_removed=[B.id])
     assert "would be lost" in str(raised.value)
     with refusal("BankKeyUnknown"):
-        remove_kek(ring(store, A), C.id)
+        remove_kek(key_ring(store, A), C.id)
     assert store.objects == before
 
 
@@ -139,7 +139,7 @@ def test_a_recovery_key_opens_the_data_key_that_an_operator_created_during_a_rem
     back_up(store, CONTENT, keks=[A, B, C])
     store.put(layout.retired_key(A.id), b"")  # the removal was killed after its first step
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[B])
-    remove_kek(ring(store, B, C), A.id)
+    remove_kek(key_ring(store, B, C), A.id)
     assert reads(store, C, backup_id=OTHER_BACKUP)
 
 
@@ -150,26 +150,26 @@ def test_a_damaged_copy_is_no_other_key() -> None:
     lose_second_copies(store)
     store.flip(layout.wrapped_key(data_key_id, B.id), 1500)
     with refusal("BankKeyInUse"):
-        remove_kek(ring(store, A, B), A.id)
+        remove_kek(key_ring(store, A, B), A.id)
     assert reads(store, A, B)
 
 
 def test_a_removed_key_never_comes_back() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
-    remove_kek(ring(store, B), A.id)
+    remove_kek(key_ring(store, B), A.id)
     with refusal("BankKeyRetired"):
-        add_kek(ring(store, B), A)
+        add_kek(key_ring(store, B), A)
     # Another site has not dropped it from its Secret yet.
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[A, B])
     assert not reads(store, A, backup_id=OTHER_BACKUP)
-    assert check_keys(store, ring(store, A, B)).problems
+    assert check_keys(store, key_ring(store, A, B)).problems
 
 
 def test_a_writer_that_wraps_while_its_key_is_removed_takes_it_back() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
-    late = ring(store, A, C)
+    late = key_ring(store, A, C)
     done = False
 
     def remove_now(count: int, verb: str, key: str) -> None:
@@ -193,14 +193,14 @@ def test_a_key_that_is_added_opens_all_epochs() -> None:
     later = NOW + timedelta(seconds=KEY_ROTATION_SECONDS + 1)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[A], now=lambda: later)
     assert len(list_keys(store).wrapped) == 2
-    assert add_kek(ring(store, A), C) == 2
+    assert add_kek(key_ring(store, A), C) == 2
     puts = [key for verb, key in store.requests if verb == "PUT"]
-    assert add_kek(ring(store, A), C) == 2
+    assert add_kek(key_ring(store, A), C) == 2
     assert [key for verb, key in store.requests if verb == "PUT"] == puts
     assert reads(store, C)
     assert reads(store, C, backup_id=OTHER_BACKUP)
     with refusal("BankKeyWrong"):
-        add_kek(ring(store, B), B)
+        add_kek(key_ring(store, B), B)
 
 
 def test_a_key_that_comes_into_the_secret_opens_all_with_the_next_backup() -> None:
@@ -250,18 +250,18 @@ def test_without_a_key_nothing_is_read_and_nothing_plain_is_added() -> None:
             assert part in str(raised.value)
     assert not list(store.list_keys(layout.folder("site-a", "intents")))
     # Looking at seals and deleting need no key.
-    assert plain.observe("site-a", BACKUP).sealed
+    assert plain.observe("site-a", BACKUP).committed
     plain.delete("site-a", BACKUP)
-    assert not plain.observe("site-a", BACKUP).sealed or plain.observe("site-a", BACKUP).has_tombstone
+    assert not plain.observe("site-a", BACKUP).committed or plain.observe("site-a", BACKUP).has_tombstone
 
 
 def test_a_wrong_key_is_told_with_the_right_ones() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
     for attempt in (
-        lambda: read_all(store, ring(store, C)),
-        lambda: ring(store, C).writing(),
-        lambda: check_keys(store, ring(store, C)),
+        lambda: read_all(store, key_ring(store, C)),
+        lambda: key_ring(store, C).writing(),
+        lambda: check_keys(store, key_ring(store, C)),
     ):
         with refusal("BankKeyWrong") as raised:
             attempt()
@@ -275,7 +275,7 @@ def test_a_data_key_that_is_gone_is_corruption() -> None:
     for key in [key for key in store.objects if key.startswith("keys/")]:
         store.lose(key)
     with pytest.raises(DataCorrupt, match="is not in the bank"):
-        read_all(store, ring(store, A))
+        read_all(store, key_ring(store, A))
 
 
 def test_a_plain_bank_that_is_given_a_key() -> None:
@@ -284,7 +284,7 @@ def test_a_plain_bank_that_is_given_a_key() -> None:
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[A])
     assert reads(store, A, backup_id=OTHER_BACKUP)
     with refusal("BankPlainBackup") as raised:
-        read_all(store, ring(store, A))
+        read_all(store, key_ring(store, A))
     assert "plainBackups" in str(raised.value)
     accepting: StoredBank = bank_on(store, keks=[A], accepts_plain=True)
     assert read_all(store, accepting.keys) == CONTENT
@@ -293,21 +293,21 @@ def test_a_plain_bank_that_is_given_a_key() -> None:
 
 def test_two_sites_that_begin_at_once_read_each_other() -> None:
     store = MemoryStore()
-    ring_a, ring_b = ring(store, A), ring(store, A)
+    key_ring_a, key_ring_b = key_ring(store, A), key_ring(store, A)
     empty = list_keys(store)
-    first, second = ring_a.new_data_key(empty), ring_b.new_data_key(empty)
+    first, second = key_ring_a.new_data_key(empty), key_ring_b.new_data_key(empty)
     assert first.id != second.id
     back_up(store, CONTENT, keks=[A])
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, site="site-b", keks=[A])
     assert reads(store, A)
-    assert read_all(store, ring(store, A), site="site-b", backup_id=OTHER_BACKUP) == CONTENT
+    assert read_all(store, key_ring(store, A), site="site-b", backup_id=OTHER_BACKUP) == CONTENT
 
 
 def test_a_store_without_conditions_loses_no_data_key() -> None:
     store = MemoryStore()
     store.honours_conditions = False
     back_up(store, CONTENT, keks=[A, B])
-    assert rotate_kek(ring(store, A, B), A.id, C) == 1
+    assert rotate_kek(key_ring(store, A, B), A.id, C) == 1
     assert reads(store, B)
     assert reads(store, C)
     assert not reads(store, A)
@@ -315,7 +315,7 @@ def test_a_store_without_conditions_loses_no_data_key() -> None:
 
 def test_a_wrapped_key_that_the_store_forgot_is_not_used() -> None:
     store = MemoryStore()
-    forgetful = ring(store, A)
+    forgetful = key_ring(store, A)
     original = store.put
     store.put = lambda key, body, if_absent=False: (  # type: ignore[method-assign]
         True if key.startswith("keys/") else original(key, body, if_absent)
@@ -343,5 +343,5 @@ def test_rows_tell_ids_without_a_key() -> None:
     (row,) = data_key_rows(store)
     assert row["keys"] == sorted((A.id, B.id))
     assert (row["current"], row["opened"], row["madeAt"]) == (True, None, NOW)
-    assert [r["opened"] for r in data_key_rows(store, ring(store, B))] == [True]
-    assert [r["opened"] for r in data_key_rows(store, ring(store, C))] == [False]
+    assert [r["opened"] for r in data_key_rows(store, key_ring(store, B))] == [True]
+    assert [r["opened"] for r in data_key_rows(store, key_ring(store, C))] == [False]

@@ -54,7 +54,7 @@ def test_an_undeleted_backup_outlives_its_neighbours_and_can_be_deleted_again(wh
     assert not list(read_deletion_records(whole.store, PARIS))
 
 
-def test_after_a_collection_it_also_outlives_the_loss_of_its_seal(whole):
+def test_after_a_gc_it_also_outlives_the_loss_of_its_commit_record(whole):
     delete_and_undo(whole, A)
     whole.collect(PARIS)
     whole.store.lose(layout.commit_record(PARIS, A, DISK))
@@ -63,7 +63,7 @@ def test_after_a_collection_it_also_outlives_the_loss_of_its_seal(whole):
     assert intact(whole.bank(PARIS)).reason == "RepairNeeded"
 
 
-def test_it_never_lends_again(whole):
+def test_it_is_never_reused_again(whole):
     delete_and_undo(whole, B)
     whole.delete(PARIS, C)
     assert_all_agree(whole)
@@ -72,14 +72,17 @@ def test_it_never_lends_again(whole):
 
 
 @pytest.mark.parametrize("archived", ["nothing", "/manifest", "/index/"])
-def test_one_that_no_roll_knows_keeps_what_it_borrowed_from_a_deleted_one(whole, archived):
+def test_one_that_no_deletion_record_knows_keeps_what_it_reused_from_a_deleted_one(whole, archived):
     whole.back_up(PARIS, D, DISK, CONTENTS[C])
     whole.back_up(PARIS, numbered(5), DISK, "aXZ0")
     of_d = {key: body for key, body in whole.store.objects.items() if D in key or key in whole.needs[PARIS, D]}
     whole.delete(PARIS, D)
     whole.delete(PARIS, C)
     whole.collect(PARIS)
-    assert not any(D in roll.live | roll.over for _, roll in read_deletion_records(whole.store, PARIS))
+    assert not any(
+        D in deletion_record.live | deletion_record.over
+        for _, deletion_record in read_deletion_records(whole.store, PARIS)
+    )
     whole.store.objects |= of_d
     del whole.store.objects[layout.tombstone(PARIS, D)]
     whole.store.archive(D + archived)
@@ -89,7 +92,7 @@ def test_one_that_no_roll_knows_keeps_what_it_borrowed_from_a_deleted_one(whole,
     assert whole.restore(PARIS, D) == chunks(CONTENTS[C])
 
 
-def test_a_check_misses_the_backup_that_a_collection_waits_for(whole):
+def test_a_check_misses_the_backup_that_a_gc_waits_for(whole):
     whole.delete(PARIS, A)
     whole.store.objects = {key: body for key, body in whole.store.objects.items() if C not in key}
     assert C in whole.collect(PARIS).kept[0].message
@@ -97,7 +100,7 @@ def test_a_check_misses_the_backup_that_a_collection_waits_for(whole):
     assert (found.status, C in found.message) == ("False", True)
 
 
-def test_a_backup_with_one_copy_of_its_seal_is_counted(whole):
+def test_a_backup_with_one_copy_of_its_commit_record_is_counted(whole):
     del whole.store.objects[layout.commit_record(PARIS, C, DISK)]
     counted = listing.count_backups(whole.store, PARIS, listing.BackupSizeCache()).our_site
     assert (counted.backups, counted.newest) == (3, C)

@@ -87,7 +87,7 @@ def back_up_under(site, attacks, before_request):
     store.before_request, made = strike, site.new_id()
     try:
         site.transfer(made)
-        operator.seal(SITE, made, VOLUME)
+        operator.commit(SITE, made, VOLUME)
     except CinderbankError:
         made = None
     store.before_request = lambda *_: None
@@ -121,7 +121,7 @@ STRIKES = [
 def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_ceph, how, part, step):
     def site_in_a_new_generation():
         site = new_site(is_ceph)
-        site.nights(1)
+        site.days(1)
         site.store.now += 20 * DAY
         return site
 
@@ -152,13 +152,13 @@ STRIKES_BETWEEN_MODES = [
 )
 @pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.nightly)])
 def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, modes, how, part, step):
-    before, after, nights = MODES[modes]
+    before, after, days = MODES[modes]
 
     def site_with_a_new_mode():
         site = new_site(is_ceph, lock=before)
-        site.nights(1)
+        site.days(1)
         site.options["lock"] = after
-        site.nights(nights)
+        site.days(days)
         site.store.now += 20 * DAY
         return site
 
@@ -174,7 +174,7 @@ def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, modes, 
 def test_a_thief_who_leaves_only_his_own_version_of_what_has_no_lock_yet(before, part, step):
     def site_without_locks():
         site = new_site(lock=before)
-        site.nights(1)
+        site.days(1)
         site.options["lock"] = LOCK
         site.store.now += 50 * DAY
         return site
@@ -190,7 +190,7 @@ def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_lock
     for _ in range(3):
         site.store.now += 91 * DAY
         site.content = site.rng.randbytes(len(site.content)) if len(site.contents) == 1 else site.content
-        site.nights(1)
+        site.days(1)
     data_key, operator, made = sorted(list_keys(site.store).wrapped)[number], site.bank(lock=LOCK), site.new_id()
     operator.writing_keys().data_key(bytes.fromhex(data_key))  # it keeps the key in memory
 
@@ -201,7 +201,7 @@ def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_lock
     site.store.before_request, site.options["lock"] = strike, LOCK if who_locks == "transfer" else None
     with pytest.raises(DataCorrupt, match=f"keys/{data_key}/ .*overwritten or deleted"):
         site.transfer(made)
-        operator.seal(SITE, made, VOLUME)
+        operator.commit(SITE, made, VOLUME)
     assert state.read_commit(site.store, SITE, made) is None
 
 
@@ -209,7 +209,7 @@ def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_lock
 @pytest.mark.parametrize("work", ["key replaced", "key wrapped again", "header rebuilt"])
 def test_work_on_the_keys_just_before_a_change_of_the_mode_is_not_taken_for_a_thief(before, after, work):
     site = new_site(lock=before)
-    site.nights(1)
+    site.days(1)
     site.store.now += 20 * DAY
     if work == "key replaced":
         rotate_kek(site.bank().keys, KEK.id, OTHER_KEK)
@@ -234,16 +234,16 @@ def test_no_lock_is_claimed_for_what_has_no_version_left(part):
     for version in [each for each in site.store.list_versions("") if part in each.key]:
         site.store.destroy(version)
     with pytest.raises(DataCorrupt, match="deleted before it could be locked"):
-        operator.seal(SITE, made, VOLUME)
+        operator.commit(SITE, made, VOLUME)
     assert state.read_commit(site.store, SITE, made) is None
 
 
 @both_stores
 def test_one_copy_of_a_key_is_hit_days_before_the_other(is_ceph):
     site = new_site(is_ceph)
-    site.nights(1)
+    site.days(1)
     attack(site.store, "overwrite", "second/keys/")
-    *_, made = site.nights(3)
+    *_, made = site.days(3)
     attack(site.store, "delete", "keys/")
     assert {life.fate for life in lives_of(site)} == {BackupIntegrity.DAMAGED}
     assert_the_runbook_gives(site, made)
@@ -254,9 +254,9 @@ def test_a_lost_data_key_damages_just_the_backups_that_need_it():
     for number in range(3):
         site.store.now += 91 * DAY
         site.content = site.rng.randbytes(len(site.content)) if number == 1 else site.content
-        site.nights(1)
+        site.days(1)
     attack(site.store, "delete", sorted(list_keys(site.store).wrapped)[1])
-    site.nights(1)
+    site.days(1)
     assert [life.fate for life in lives_of(site)] == [
         BackupIntegrity.WHOLE,
         BackupIntegrity.DAMAGED,
@@ -269,12 +269,12 @@ def test_a_lost_data_key_damages_just_the_backups_that_need_it():
 @pytest.mark.parametrize("before", [LOCK, GOVERNANCE])
 def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph, before):
     site = new_site(is_ceph, lock=before)
-    site.nights(1)
+    site.days(1)
     add_kek(site.bank().keys, OTHER_KEK)
     attack(site.store, "overwrite", OTHER_KEK.id)
     site.store.now += 25 * DAY
     site.options["lock"] = LOCK
-    [made] = site.nights(1)
+    [made] = site.days(1)
     site.options["keks"] = [OTHER_KEK]
     assert_the_runbook_gives(site, made, (OTHER_KEK.id,) if before == GOVERNANCE else ())
 
@@ -282,7 +282,7 @@ def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago
 @both_stores
 def test_a_report_of_damage_that_the_thief_adds_does_not_hide_the_newest_backup(is_ceph):
     site = new_site(is_ceph)
-    _, made = site.nights(2)
+    _, made = site.days(2)
     site.store.now += HOUR
     report_drill(site.store, SITE, str(uuid.uuid4()), layout.CommitKey(SITE, made, VOLUME), site.store.now)
     site.store.now += HOUR
@@ -294,10 +294,10 @@ def test_a_report_of_damage_that_the_thief_adds_does_not_hide_the_newest_backup(
 def test_a_volume_that_was_deleted_before_the_last_backup_of_another_is_named(wipes):
     site = new_site()
     other = LockedSite(site.store, is_encrypted=True, volume_id=str(uuid.UUID(int=7)))
-    for each in site.nights(2):
+    for each in site.days(2):
         site.bank().delete(SITE, each)
-    other.bank().delete(SITE, other.nights(1)[0])
-    other.nights(1)
+    other.bank().delete(SITE, other.days(1)[0])
+    other.days(1)
     if wipes:
         site.store.delete_many(list(site.store.objects))
     [life] = left_out(site)
@@ -306,22 +306,22 @@ def test_a_volume_that_was_deleted_before_the_last_backup_of_another_is_named(wi
 
 def test_a_data_key_that_was_wrapped_again_is_not_lost():
     site = new_site()
-    site.nights(1)
+    site.days(1)
     add_kek(site.bank().keys, OTHER_KEK)
     attack(site.store, "delete", KEK.id)
     add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
     assert [life.fate for life in lives_of(site)] == [BackupIntegrity.WHOLE]
 
 
-def test_a_volume_whose_seal_was_repaired_after_the_last_backup_is_named():
+def test_a_volume_whose_commit_record_was_repaired_after_the_last_backup_is_named():
     site = new_site()
-    _, made = site.nights(2)
+    _, made = site.days(2)
     site.store.now += HOUR
-    seals = {key: body for key, body in site.store.objects.items() if f"seals/{made}" in key}
-    site.store.delete_many(list(seals))
-    LockedSite(site.store, is_encrypted=True, volume_id=str(uuid.UUID(int=7))).nights(1)
+    commit_records = {key: body for key, body in site.store.objects.items() if f"seals/{made}" in key}
+    site.store.delete_many(list(commit_records))
+    LockedSite(site.store, is_encrypted=True, volume_id=str(uuid.UUID(int=7))).days(1)
     site.store.now += HOUR
-    for key, body in seals.items():
+    for key, body in commit_records.items():
         site.store.put(key, body)
     site.store.delete_many(list(site.store.objects))
     [life] = left_out(site)
@@ -330,11 +330,11 @@ def test_a_volume_whose_seal_was_repaired_after_the_last_backup_is_named():
 
 def test_the_key_of_a_later_bank_at_the_same_place_does_not_open_the_past():
     site = new_site()
-    site.nights(1)
+    site.days(1)
     at = site.store.now
     site.store.delete_many(list(site.store.objects))
     site.options["keks"] = [OTHER_KEK]
-    site.nights(1)
+    site.days(1)
     bank = site.bank(at=at)
     with pytest.raises(InvalidSpec, match=f"is opened by key.*{KEK.id}"):
         check_keys(bank.store, bank.keys)
@@ -349,7 +349,7 @@ def test_the_first_backup_of_a_site_whose_clock_is_slow():
 
 def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
     site = LockedSite(VersionedMemoryStore(), 3)
-    [made] = site.nights(1)
+    [made] = site.days(1)
     site.bank(keks=[OTHER_KEK]).writing_keys()
     bank = site.bank(at=site.store.now)
     with pytest.raises(InvalidSpec, match=r"never had a key.*configuration file.*--bucket-time") as refused:

@@ -43,7 +43,7 @@ def new_site(**options):
 
 def lacking(site, backup_id):
     """The objects whose present bytes have no version with what the seal claims."""
-    wanted, kept = site.claim(backup_id).retention, site.store.kept
+    wanted, kept = site.pvc(backup_id).retention, site.store.kept
     return {
         key
         for key in site.needs(backup_id)
@@ -53,10 +53,10 @@ def lacking(site, backup_id):
 
 def assert_locked(site, backup_id, lock=LOCK):
     if lock is None:
-        assert site.claim(backup_id) is None
+        assert site.pvc(backup_id) is None
         return
-    claim = site.claim(backup_id).retention
-    assert claim.mode == lock.mode and lock.days * DAY <= claim.until - site.store.now <= lock.most_days * DAY
+    pvc = site.pvc(backup_id).retention
+    assert pvc.mode == lock.mode and lock.days * DAY <= pvc.until - site.store.now <= lock.max_days * DAY
     assert lacking(site, backup_id) == set()
 
 
@@ -94,15 +94,15 @@ def test_volumes_do_not_extend_on_the_same_day():
 
 
 @pytest.mark.parametrize("is_encrypted", sampled([False, True], 1))
-def test_each_night_is_locked_with_one_request_for_an_object_in_a_generation(is_encrypted):
+def test_each_day_is_locked_with_one_request_for_an_object_in_a_generation(is_encrypted):
     site, asked = new_site(is_encrypted=is_encrypted, part_entries=64), Counter()
-    for night in range(45):
-        if is_encrypted and night == 23:
+    for day in range(45):
+        if is_encrypted and day == 23:
             keys = site.bank().keys
             keys.new_data_key(list_keys(keys.store))
         site.store.requests.clear()
-        [made] = site.nights(1)
-        asked.update((site.claim(made).retention, key) for verb, key in site.store.requests if "RETENTION" in verb)
+        [made] = site.days(1)
+        asked.update((site.pvc(made).retention, key) for verb, key in site.store.requests if "RETENTION" in verb)
         assert_locked(site, made)
         if len(site.contents) > 3:
             site.bank().delete(SITE, oldest := next(iter(site.contents)))
@@ -118,7 +118,7 @@ def test_each_night_is_locked_with_one_request_for_an_object_in_a_generation(is_
 
 def test_markers_and_journals_get_no_lock():
     site = new_site()
-    first, _ = site.nights(2)
+    first, _ = site.days(2)
     site.bank().heartbeat(READER)
     site.bank().delete(SITE, first)
     locked = {layout.first_copy(key) for key, kept in site.store.kept.items() if any(each.retention for each in kept)}
@@ -126,7 +126,7 @@ def test_markers_and_journals_get_no_lock():
 
 
 @pytest.mark.parametrize(
-    ("is_encrypted", "before", "seal_after_days"),
+    ("is_encrypted", "before", "commit_after_days"),
     [
         (True, "nothing", 0),
         (False, "no lock", 0),
@@ -137,14 +137,14 @@ def test_markers_and_journals_get_no_lock():
     ],
 )
 @pytest.mark.parametrize("stride", sample_and_all(17, 1))
-def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, before, seal_after_days, stride):
+def test_a_kill_between_any_two_requests_leaves_no_false_pvc(is_encrypted, before, commit_after_days, stride):
     start = new_site(
         is_encrypted=is_encrypted, chunks=5, lock={"no lock": None, "governance": GOVERNANCE}.get(before, LOCK)
     )
-    start.nights(0 if before == "nothing" else 2)
+    start.days(0 if before == "nothing" else 2)
     start.store.now += 10 * DAY * (before != "this generation")
     start.change()
-    backup_id, sealed = start.new_id(), 0
+    backup_id, committed = start.new_id(), 0
     for kill_at in count(stride // 2, stride):
         site = new_site(is_encrypted=is_encrypted)
         site.content, site.store.now = start.content, start.store.now
@@ -153,29 +153,29 @@ def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, bef
         kill_from(site.store, kill_at)
         try:
             site.transfer(backup_id)
-            site.store.now += seal_after_days * DAY
-            site.seal(backup_id)
+            site.store.now += commit_after_days * DAY
+            site.commit(backup_id)
             break
         except Crash:
             kill_from(site.store, math.inf)
         if state.read_live_commit(site.store, SITE, backup_id):
-            sealed += 1
+            committed += 1
             assert_locked(site, backup_id)
         else:
             site.transfer(backup_id, attempt=2)
-        assert_locked(site, site.seal(backup_id))
+        assert_locked(site, site.commit(backup_id))
         assert site.read(backup_id) == site.content
-    assert kill_at > 30 and sealed >= 4 // stride
+    assert kill_at > 30 and committed >= 4 // stride
 
 
 @both_ways
-@pytest.mark.parametrize("nights", sample_and_all(2, 12))
-def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, nights):
+@pytest.mark.parametrize("days", sample_and_all(2, 12))
+def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, days):
     source, target = (
         LockedSite(MemoryStore(), lock=None, is_encrypted=is_encrypted),
         new_site(is_encrypted=is_encrypted),
     )
-    for made in source.nights(nights):
+    for made in source.days(days):
         target.store.now, size = source.store.now, len(source.content)
         for kill_at in count(3, 5):
             kill_from(target.store, kill_at)
@@ -189,7 +189,7 @@ def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, n
                     assert_locked(target, made)
         kill_from(target.store, math.inf)
         assert_locked(target, made)
-        assert (target.read(made), source.claim(made)) == (source.contents[made], None)
+        assert (target.read(made), source.pvc(made)) == (source.contents[made], None)
 
 
 LOCKS_IN_TURN = [
@@ -205,12 +205,12 @@ def test_the_setting_can_be_changed(locks, has_own_etags):
     for lock in locks:
         site.options["lock"] = lock
         for _ in range(11):
-            [made] = site.nights(1)
+            [made] = site.days(1)
             assert_locked(site, made, lock)
     site.store.now += timedelta(seconds=1)
     at, live = (
         site.store.now,
-        [it for it in site.contents if site.claim(it) and site.claim(it).retention.until > site.store.now],
+        [it for it in site.contents if site.pvc(it) and site.pvc(it).retention.until > site.store.now],
     )
     ravage(site.store, site.store.destroy, at)
     assert live and all(site.read(each, at=at) == site.contents[each] for each in live)
@@ -218,10 +218,10 @@ def test_the_setting_can_be_changed(locks, has_own_etags):
 
 def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
     site = new_site(read_back_period=None)  # the read-back would find it first
-    [first] = site.nights(1)
+    [first] = site.days(1)
     victim = layout.chunk(SITE, first, 1, 0)
     site.store.put(victim, b"?" * len(site.store.objects[victim]))
-    [second] = site.nights(1)
+    [second] = site.days(1)
     assert victim not in site.needs(second) and site.read(second) == site.content
     assert [(flaw.kind, flaw.key) for flaw in flaws_of(site)] == [(DefectKind.LOCK, victim)]
 
@@ -229,7 +229,7 @@ def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
 @pytest.mark.parametrize("setting", [LOCK, GOVERNANCE, None], ids=["fewer days", "other mode", "no lock"])
 def test_a_key_that_replaces_another_lasts_as_long_as_every_backup(setting):
     site, new = new_site(is_encrypted=True, lock=LockSetting(LockMode.COMPLIANCE, 300)), KeyEncryptionKey(bytes(32))
-    [made] = site.nights(1)
+    [made] = site.days(1)
     site.options["lock"] = setting
     rotate_kek(site.bank().keys, KEK.id, new)
     site.options["keks"] = [new]
@@ -242,7 +242,7 @@ def test_a_key_that_replaces_another_lasts_as_long_as_every_backup(setting):
 @pytest.mark.parametrize("stride", sample_and_all(7, 1))
 def test_a_change_of_the_key_without_the_setting_can_be_killed_at_any_request(stride):
     first, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
-    [made] = first.nights(1)
+    [made] = first.days(1)
     for requests in count(stride // 2, stride):
         site = new_site(keks=[KEK, new], lock=None)
         for name in ("kept", "objects", "modified", "now", "_ids"):
@@ -262,15 +262,15 @@ def test_a_change_of_the_key_without_the_setting_can_be_killed_at_any_request(st
 @pytest.mark.parametrize("lock", [None, LOCK], ids=["never locked", "all locks have ended"])
 def test_a_key_gets_no_lock_that_no_backup_has(lock):
     site, new = new_site(is_encrypted=True, lock=lock), KeyEncryptionKey(bytes(32))
-    site.nights(1)
-    site.store.now += (LOCK.most_days + 1) * DAY
+    site.days(1)
+    site.store.now += (LOCK.max_days + 1) * DAY
     rotate_kek(site.bank(lock=None).keys, KEK.id, new)
     assert {tuple(it.retention for it in kept) for key, kept in site.store.kept.items() if new.id in key} == {(None,)}
 
 
-def test_a_key_that_was_added_without_the_rights_is_locked_by_the_next_backup():
+def test_a_key_that_was_added_without_the_permissions_is_locked_by_the_next_backup():
     site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
-    site.nights(1)
+    site.days(1)
 
     def refuse(_, verb, key):
         if verb == "GET RETENTION":
@@ -286,9 +286,9 @@ def test_a_key_that_was_added_without_the_rights_is_locked_by_the_next_backup():
 
 
 @both_ways
-def test_the_claims_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
+def test_the_pvcs_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
     old, site = new_site(is_encrypted=is_encrypted), new_site(is_encrypted=is_encrypted)
-    made = old.nights(2)
+    made = old.days(2)
     site.store.now, site.content, site.rng = old.store.now, old.content, old.rng
     site.store.put("other ids than those of the old bucket", b"")
     for key, body in sorted(old.store.objects.items(), reverse=True):
@@ -304,7 +304,7 @@ def test_the_claims_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
 @both_ways
 def test_a_check_finds_each_object_whose_lock_was_ended(is_encrypted):
     site = new_site(is_encrypted=is_encrypted)
-    *_, made = site.nights(3)
+    *_, made = site.days(3)
     for key in {layout.first_copy(each) for each in site.needs(made)}:
         copies = [site.store.kept[each][0] for each in (key, layout.second_copy(key)) if each in site.store.kept]
         locks = [each.retention for each in copies]
@@ -318,9 +318,9 @@ def test_a_check_finds_each_object_whose_lock_was_ended(is_encrypted):
     assert flaws_of(site) == [], "one copy is enough"
 
 
-def test_a_check_passes_over_locks_that_have_ended_and_says_if_it_may_not_ask():
+def test_a_check_skips_locks_that_have_ended_and_says_if_it_may_not_ask():
     site = new_site()
-    site.nights(2)
+    site.days(2)
     site.store.fail_next("GET RETENTION", Forbidden("access denied", reason="BankAccessDenied"))
     assert [flaw.kind for flaw in flaws_of(site)] == [DefectKind.UNCHECKED]
     site.store.now += 50 * DAY
@@ -329,13 +329,13 @@ def test_a_check_passes_over_locks_that_have_ended_and_says_if_it_may_not_ask():
 
 
 @pytest.mark.parametrize("lock", [LOCK, None])
-def test_a_repair_claims_only_what_it_locks(lock):
+def test_a_repair_pvcs_only_what_it_locks(lock):
     site = new_site()
-    site.nights(2)
+    site.days(2)
     site.transfer(made := site.new_id())
     site.store.now += 20 * DAY
     assert [flaw.kind for flaw in Repair(site.store, None, site.store.now, mends=True, lock=lock).run()] == [
-        DefectKind.SEAL
+        DefectKind.COMMIT_RECORD
     ]
     assert_locked(site, made, lock)
 
@@ -358,7 +358,7 @@ def test_a_store_that_forgets_locks_is_refused():
 
 
 @pytest.mark.parametrize("lock", [7, {}, {"mode": "Forever", "until": "x"}, {"mode": "Compliance", "until": "2026"}])
-def test_a_claim_that_is_not_understood_is_none(lock):
+def test_a_pvc_that_is_not_understood_is_none(lock):
     stamp = {"name": CommitRecord.NAME, "major": 1, "required": [], "optional": []}
     fields = {"state": "OK", "manifest": "sha256:" + "0" * 64, "size_bytes": 1, "stored_bytes": 1}
     assert CommitRecord.parse(with_sum({"format": stamp, "lock": lock, **fields}), "seal").lock is None
@@ -381,17 +381,17 @@ def test_routine_markers_leave_few_versions():
 
 def test_a_later_data_key_needs_no_lock_of_earlier_backups():
     site = new_site(is_encrypted=True, lock=LockSetting(LockMode.COMPLIANCE, 365))
-    site.nights(1)
+    site.days(1)
     site.options["lock"] = LOCK
     site.store.now += 91 * DAY
-    site.nights(1)
+    site.days(1)
     assert len(list_keys(site.store).wrapped) == 2 and flaws_of(site) == []
 
 
 @pytest.mark.parametrize("days_later", [0, 10])
 def test_a_later_attempt_extends_the_finished_parts_only_in_a_new_generation(days_later):
     site = new_site(part_entries=64)
-    site.nights(1)
+    site.days(1)
     site.store.now += 10 * DAY
 
     def kill(_, verb, key):
@@ -406,22 +406,22 @@ def test_a_later_attempt_extends_the_finished_parts_only_in_a_new_generation(day
     site.transfer(made, attempt=2)
     asked = Counter(key for verb, key in site.store.requests if verb == "PUT RETENTION" and layout.is_chunk(key))
     assert set(asked.values()) == {2 if days_later else 1}
-    assert_locked(site, site.seal(made))
+    assert_locked(site, site.commit(made))
 
 
 def test_a_removed_key_is_not_kept_locked():
     site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
-    site.nights(1)
+    site.days(1)
     wrapped = [kept[0] for key, kept in site.store.kept.items() if key.endswith(KEK.id)]
     rotate_kek(site.bank().keys, KEK.id, new)
     site.options["keks"] = [new]
-    site.store.now += LOCK.most_days * DAY
-    site.nights(1)
+    site.store.now += LOCK.max_days * DAY
+    site.days(1)
     assert len(wrapped) == 2 and not any(map(site.store.is_locked, wrapped))
 
 
 @pytest.mark.parametrize("has_own_etags", [False, True])
-@pytest.mark.parametrize("nights", [0, 1])
+@pytest.mark.parametrize("days", [0, 1])
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -430,14 +430,14 @@ def test_a_removed_key_is_not_kept_locked():
         (GOVERNANCE, LOCK),
     ],
 )
-def test_after_a_change_of_the_mode_a_new_key_keeps_each_claim(before, after, nights, has_own_etags):
+def test_after_a_change_of_the_mode_a_new_key_keeps_each_pvc(before, after, days, has_own_etags):
     site = LockedSite(store := VersionedMemoryStore(has_own_etags=has_own_etags), is_encrypted=True, lock=before)
-    [first] = site.nights(1)
+    [first] = site.days(1)
     content, site.options["lock"] = site.content, after
-    site.nights(nights)
+    site.days(days)
     rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
     site.options["keks"] = [new]
-    site.nights(1)
+    site.days(1)
     assert flaws_of(site, Level.FULL) == []
     for lock in filter(None, (each.retention for kept in store.kept.values() for each in kept)):
         assert any(asked.of_shared(store.now).covers(lock) for asked in (before, after))
@@ -448,7 +448,7 @@ def test_after_a_change_of_the_mode_a_new_key_keeps_each_claim(before, after, ni
         lock_entire_backup(store, reader.manifest, reader.entries(), reader.lock.retention)
     assert not [key for verb, key in store.requests if verb == "PUT" and layout.is_chunk(key)]
 
-    at = store.now = site.claim(first).retention.until - DAY
+    at = store.now = site.pvc(first).retention.until - DAY
     ravage(store, store.destroy, at)
     assert site.read(first, at=at) == content
 
@@ -461,7 +461,7 @@ def test_two_sites_with_different_modes_keep_one_version_in_each(has_own_etags):
         for number, lock in enumerate((LOCK, GOVERNANCE))
     ]
     for _ in range(25):
-        newest = [site.nights(1)[0] for site in sites]
+        newest = [site.days(1)[0] for site in sites]
     assert {len(kept) for key, kept in store.kept.items() if layout.is_shared(layout.first_copy(key))} == {2}
     assert flaws_of(sites[0], Level.FULL) == []
     at = store.now = store.now + 29 * DAY
@@ -472,7 +472,7 @@ def test_two_sites_with_different_modes_keep_one_version_in_each(has_own_etags):
 
 def test_a_bank_in_governance_mode_extends_no_lock_in_compliance_mode():
     site = new_site(is_encrypted=True, lock=(short := LockSetting(LockMode.COMPLIANCE, 2)))
-    site.nights(1)
+    site.days(1)
     site.options["lock"] = LockSetting(LockMode.GOVERNANCE, 365)
     rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
     site.options["keks"] = [new]
@@ -482,12 +482,12 @@ def test_a_bank_in_governance_mode_extends_no_lock_in_compliance_mode():
 
 
 @both_ways
-def test_a_bank_that_was_moved_between_transfer_and_seal_is_locked_by_the_seal(is_encrypted):
+def test_a_bank_that_was_moved_between_transfer_and_commit_record_is_locked_by_the_commit_record(is_encrypted):
     site = new_site(is_encrypted=is_encrypted)
-    site.nights(1)
+    site.days(1)
     site.transfer(made := site.new_id())
     old, site.store = site.store, VersionedMemoryStore()
     site.store.now = old.now
     for key, body in reversed(old.objects.items()):
         site.store.put(key, body)
-    assert_locked(site, site.seal(made))
+    assert_locked(site, site.commit(made))

@@ -44,7 +44,7 @@ def kill_at(site, verb, part):
 def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, lock, harm, stride):
     for requests in count(stride // 2, stride):
         site = new_site(chunks=3, lock=lock)
-        site.nights(1)
+        site.days(1)
         store, made, hit = site.store, site.new_id(), []
         if work == "second attempt":
             kill_at(site, "PUT", "/manifest")
@@ -66,7 +66,7 @@ def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, 
         try:
             if work == "second attempt":
                 site.transfer(made, attempt=2)
-            site.seal(made)
+            site.commit(made)
         except DataCorrupt:
             assert hit
             continue
@@ -80,44 +80,44 @@ def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, 
 
 
 @both_ways
-def test_the_seal_in_a_moved_bank_locks_the_manifest_last(is_encrypted):
+def test_the_commit_record_in_a_moved_bank_locks_the_manifest_last(is_encrypted):
     """Requests that are sent side by side arrive in any order, so the manifest's may not even be prepared before."""
     for part in ("/index/", "/chunks/", layout.BANK):
         site = new_site(is_encrypted=is_encrypted)
-        site.nights(1)
+        site.days(1)
         site.transfer(made := site.new_id())
         move(site)
         kill_at(site, "PUT RETENTION", part)
         with pytest.raises(Crash):
-            site.seal(made)
+            site.commit(made)
         assert not [key for verb, key in site.store.requests if verb == "PUT RETENTION" and key.endswith("/manifest")]
         kill_from(site.store, math.inf)
-        assert_locked(site, site.seal(made))
+        assert_locked(site, site.commit(made))
 
 
 @pytest.mark.parametrize("lock", [None, LOCK, GOVERNANCE], ids=["no lock", "late", "other mode"])
 @pytest.mark.parametrize("stride", sample_and_all(11, 1))
-def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock, stride):
+def test_a_second_attempt_may_follow_a_commit_record_that_was_killed_at_any_request(lock, stride):
     for requests in count(stride // 2, stride):
         site = new_site(chunks=3, lock=lock)
-        site.nights(1)
+        site.days(1)
         site.transfer(made := site.new_id())
         site.options["lock"], site.store.now = LOCK, site.store.now + 25 * DAY
         kill_from(site.store, requests)
         with pytest.raises(Crash) if stride == 1 else suppress(Crash):  # a stride may pass the last request
-            site.seal(made)
+            site.commit(made)
         kill_from(site.store, math.inf)
         if layout.commit_record(SITE, made, site.volume_id) in site.store.objects:
             break
         site.store.delete_many([*redundancy.both_keys(layout.manifest(SITE, made, site.volume_id))])
         site.transfer(made, attempt=2)
-        assert_locked(site, site.seal(made))
+        assert_locked(site, site.commit(made))
     assert requests > 20
 
 
-def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer():
+def test_the_commit_record_locks_a_key_that_was_added_without_a_lock_since_the_transfer():
     site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
-    site.nights(1)
+    site.days(1)
     site.transfer(made := site.new_id())
 
     def refuse(_, verb, key):
@@ -129,7 +129,7 @@ def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer()
     kill_from(site.store, math.inf)
     site.options["keks"] = [new]
     site.store.requests.clear()
-    assert_locked(site, site.seal(made))
+    assert_locked(site, site.commit(made))
     assert not [key for verb, key in site.store.requests if verb == "PUT RETENTION" and "/chunks/" in key]
 
 
@@ -140,21 +140,21 @@ def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanish
         "cinderbank.bank.object_lock.locks.PARALLEL_LOCK_REQUESTS", 1
     )  # a removal beside the other copy's PUT ends in Conflict
     site, new = new_site(chunks=3, is_encrypted=True), KeyEncryptionKey(bytes(32))
-    site.nights(1)
+    site.days(1)
     store, made, first = site.store, site.new_id(), Lock()
     if work == "seal":
         site.transfer(made)
-    add_kek(ring := site.bank(lock=GOVERNANCE, keks=[KEK, new]).keys, new)
-    wrapped = layout.wrapped_key(ring.new_data_key(list_keys(store)).id.hex(), KEK.id)
+    add_kek(key_ring := site.bank(lock=GOVERNANCE, keks=[KEK, new]).keys, new)
+    wrapped = layout.wrapped_key(key_ring.new_data_key(list_keys(store)).id.hex(), KEK.id)
 
     def remove(_, verb, key):
         if (verb, key) == ("PUT", wrapped) and first.acquire(blocking=False):
-            remove_kek(ring, KEK.id) if is_removed else store.put(layout.retired_key(KEK.id), b"")
+            remove_kek(key_ring, KEK.id) if is_removed else store.put(layout.retired_key(KEK.id), b"")
 
     store.before_request, site.options["keks"] = remove, [new]
     if work == "transfer":
         site.transfer(made)
-    site.seal(made)
+    site.commit(made)
     assert first.locked() and site.read(made) == site.content
     assert [key in store.objects for key in redundancy.both_keys(wrapped)] == [not is_removed] * 2
 
@@ -164,12 +164,12 @@ def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning
     new = KeyEncryptionKey(bytes(32))
     for requests in count():
         site = new_site(chunks=3, is_encrypted=True)
-        [made], store, was_killed = site.nights(1), site.store, False
+        [made], store, was_killed = site.days(1), site.store, False
         old = set(store.objects)
-        for most in (requests, math.inf):
+        for maximum in (requests, math.inf):
 
-            def answer(number, verb, key, store=store, old=old, most=most):
-                if number >= most:
+            def answer(number, verb, key, store=store, old=old, maximum=maximum):
+                if number >= maximum:
                     raise Crash
                 store.has_named_version |= verb == "PUT" or (verb == "GET" and key in store.objects.keys() - old)
 
@@ -190,11 +190,11 @@ def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning
 
 def test_a_key_whose_delete_marker_was_removed_is_locked_again():
     site, safe = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
-    site.nights(1)
+    site.days(1)
     add_kek(site.bank().keys, safe)
     site.store.delete_many(hidden := [key for key in site.store.objects if key.endswith(safe.id)])
     site.store.now += 20 * DAY
-    site.nights(1)
+    site.days(1)
     for key in hidden:
         site.store.destroy(site.store.kept[key][0].version)
     assert_locked(site, site.back_up())

@@ -25,7 +25,7 @@ from tests.unit.bank.data.test_patches import either, needed, stored
 
 KINDS = ("seals", "manifest", "index")
 LOSSES = [each for count in (1, 2, 3) for each in combinations(KINDS, count)]
-NIGHTS, LAST = 11, 65
+DAYS, LAST = 11, 65
 DATA = (0, 1, 2, 3, 4, 5, 6, 7, 64, LAST)
 """The other chunks are holes. The last one is short."""
 
@@ -36,7 +36,7 @@ def history(is_encrypted):
     rng = random.Random(1)
     volume = database(rng, LAST + 1, is_encrypted=is_encrypted)
     volume.write(8 * CHUNK, bytes(56 * CHUNK))
-    for number in range(NIGHTS):
+    for number in range(DAYS):
         for index in (number % 7, (number + 3) % 7, *[LAST] * (number % 3 == 0)):
             volume.write(index * CHUNK + rng.randrange(3000), rng.randbytes(2))
         volume.back_up(number)
@@ -47,7 +47,7 @@ def history(is_encrypted):
 
 def bank_with(is_encrypted, *kept):
     volume = replace(history(is_encrypted), store=copy_of(history(is_encrypted).store))
-    for number in sorted(set(range(NIGHTS)) - set(kept)) if kept else ():
+    for number in sorted(set(range(DAYS)) - set(kept)) if kept else ():
         volume.bank().delete(SITE, BACKUPS[number])
     collect(volume.store, SITE, volume.bank().keys, GcRules(max_delete_percent=100))
     return volume
@@ -109,7 +109,7 @@ def test_every_byte_is_found_and_its_own_patches_are_proven(is_encrypted, number
 def test_packs_alone_tell_their_chunks_and_block_hashes_are_no_part_of_the_volume(is_encrypted):
     volume = bank_with(is_encrypted)
     own = patched_by(volume, 9)
-    for number in range(NIGHTS):
+    for number in range(DAYS):
         lose(volume, number, KINDS)
     wrong, lost, unproven = salvage(volume, 9, None)
     assert (wrong, lost, unproven) == (set(DATA) - own, set(), set(range(LAST + 1)) - own)

@@ -8,7 +8,7 @@ import pytest
 from cinderbank.bank.store import concurrency, resources
 
 MIB = 1 << 20
-CHUNK, LEAST, MOST = 4 * MIB, 6, 48
+CHUNK, MINIMUM, MAXIMUM = 4 * MIB, 6, 48
 FAR = 0.080
 
 
@@ -34,16 +34,16 @@ class Restore:
 
     def run(self, seconds: float) -> tuple[int, float]:
         """Return the most chunks in flight, and the bytes per second."""
-        most, before = 0, self.delivered
+        maximum, before = 0, self.delivered
         for _ in range(round(seconds / self.step)):
-            while self._held() < concurrency.chunks_in_flight([self.known], CHUNK, LEAST, MOST):
+            while self._held() < concurrency.chunks_in_flight([self.known], CHUNK, MINIMUM, MAXIMUM):
                 if not concurrency.may_begin(self.known, 0):
                     break
                 self.known = concurrency.record_start(self.known, self.now, 0)
                 self.requests.append([self.now, CHUNK, self.known.running])
-            most = max(most, self._held())
+            maximum = max(maximum, self._held())
             self._move()
-        return most, (self.delivered - before) / seconds
+        return maximum, (self.delivered - before) / seconds
 
     def _held(self) -> int:
         return len(self.requests) + int(-(-self.waiting // CHUNK))
@@ -73,8 +73,8 @@ class Restore:
 
 def test_a_distant_store_gets_all_with_its_first_answers() -> None:
     restore = Restore(FAR)
-    assert restore.run(4 * FAR)[0] == LEAST
-    assert restore.run(2 * FAR)[0] == MOST
+    assert restore.run(4 * FAR)[0] == MINIMUM
+    assert restore.run(2 * FAR)[0] == MAXIMUM
     assert restore.run(5)[1] > 32 * CHUNK / (5 * FAR)
 
 
@@ -82,8 +82,8 @@ def test_a_distant_store_gets_all_with_its_first_answers() -> None:
 def test_a_slow_receiver_gets_what_it_takes_from_few_chunks(mib: int, fewer: int) -> None:
     restore = Restore(FAR, receiver_bytes_per_second=mib * MIB, step=0.04)
     restore.run(60)
-    most, speed = restore.run(10)
-    assert most <= fewer
+    maximum, speed = restore.run(10)
+    assert maximum <= fewer
     assert speed == pytest.approx(mib * MIB, rel=0.01)
 
 
@@ -91,7 +91,7 @@ def test_a_slow_receiver_gets_what_it_takes_from_few_chunks(mib: int, fewer: int
 def test_on_a_thin_line_no_request_ends_later_than_it_must(line: int) -> None:
     restore = Restore(FAR, line, step=0.5)
     restore.run(2000)
-    assert 0 < restore.longest < max(1.1 * LEAST * CHUNK / line, 3 * concurrency.MAX_DRAIN_SECONDS)
+    assert 0 < restore.longest < max(1.1 * MINIMUM * CHUNK / line, 3 * concurrency.MAX_DRAIN_SECONDS)
 
 
 def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
@@ -102,7 +102,7 @@ def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
     assert restore.refusals < 30
     restore.store_takes = 1000
     restore.run(60)
-    assert restore.run(1)[0] == MOST
+    assert restore.run(1)[0] == MAXIMUM
 
 
 def test_requests_that_were_sent_together_halve_once_and_each_retry_again() -> None:
@@ -120,12 +120,12 @@ def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None
     known, sent = concurrency.initial_state(), 0
     while concurrency.may_begin(known, CHUNK):
         known, sent = concurrency.record_start(known, 0.0, CHUNK), sent + 1
-    assert sent == LEAST
+    assert sent == MINIMUM
     assert concurrency.may_begin(known, 0)
 
 
 @pytest.mark.parametrize("chunk_mib", [1, 2, 4, 8, 16])
 def test_chunks_of_any_size_fit(chunk_mib: int) -> None:
-    most = resources.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
-    assert 10 <= most <= concurrency.MAX_POOL_CHUNKS
-    assert (most * chunk_mib + 32) * MIB <= resources.MAX_BUFFER_BYTES
+    maximum = resources.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
+    assert 10 <= maximum <= concurrency.MAX_POOL_CHUNKS
+    assert (maximum * chunk_mib + 32) * MIB <= resources.MAX_BUFFER_BYTES

@@ -24,33 +24,33 @@ def test_after_a_refusal_the_limit_grows_by_one_to_what_it_was() -> None:
     clock = Clock()
     limiter = RequestLimiter(4, clock=clock)
     refuse_one_request(limiter)
-    assert limiter.pace.allowed == MIN_REQUESTS
+    assert limiter.state.allowed == MIN_REQUESTS
     seen = []
     for _ in range(8):
         clock.now += RECOVERY_SECONDS / 2
         with limiter.request():
             pass
-        seen.append(limiter.pace.allowed)
+        seen.append(limiter.state.allowed)
     assert seen == [1, 2, 2, 3, 3, 4, 4, 4]
 
 
 def test_a_refusal_never_adds_a_slot() -> None:
     limiter = RequestLimiter(1)
     refuse_one_request(limiter)
-    assert limiter.pace.allowed == 1
+    assert limiter.state.allowed == 1
 
 
 def test_slots_never_let_in_more_and_let_in_all() -> None:
     limiter = RequestLimiter(3)
-    inside, most_inside = 0, 0
+    inside, max_inside = 0, 0
     lock, meeting = threading.Lock(), threading.Barrier(3)
 
     def upload() -> None:
-        nonlocal inside, most_inside
+        nonlocal inside, max_inside
         with limiter.request():
             with lock:
                 inside += 1
-                most_inside = max(most_inside, inside)
+                max_inside = max(max_inside, inside)
             meeting.wait(timeout=30)  # three are in at once, or this breaks
             with lock:
                 inside -= 1
@@ -60,7 +60,7 @@ def test_slots_never_let_in_more_and_let_in_all() -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    assert most_inside == 3
+    assert max_inside == 3
     assert not meeting.broken
 
 

@@ -8,7 +8,7 @@ from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.store.parallel import ChunkPool
 
 MIB = 1 << 20
-CHUNK, LEAST, MOST = 4 * MIB, 6, 40
+CHUNK, MINIMUM, MAXIMUM = 4 * MIB, 6, 40
 
 
 class Connections:
@@ -18,10 +18,10 @@ class Connections:
         self.now = 0.0
         self.chunk_seconds = chunk_seconds
         self.limiter = RequestLimiter(clock=lambda: self.now, **limits)
-        self.most_at_once = 0
+        self.max_at_once = 0
 
     def pool(self):
-        return ChunkPool([self.limiter], CHUNK, LEAST, MOST)
+        return ChunkPool([self.limiter], CHUNK, MINIMUM, MAXIMUM)
 
     def download(self, chunks):
         with self.pool() as pool:
@@ -32,29 +32,29 @@ class Connections:
     def _begin(self):
         request = ExitStack()
         request.enter_context(self.limiter.request()).received_bytes = CHUNK
-        self.most_at_once = max(self.most_at_once, self.limiter.pace.running)
+        self.max_at_once = max(self.max_at_once, self.limiter.state.running)
         return request, self.now + self.chunk_seconds
 
 
 @pytest.mark.parametrize(
     ("chunk_seconds", "bandwidth", "expected"),
     [
-        pytest.param(4, None, MOST, id="slow connections"),
-        pytest.param(40, None, LEAST, id="too slow to drain in 30 s"),
+        pytest.param(4, None, MAXIMUM, id="slow connections"),
+        pytest.param(40, None, MINIMUM, id="too slow to drain in 30 s"),
         pytest.param(4, 2 * MIB, 15, id="30 s of the bandwidth limit"),
     ],
 )
 def test_a_pool_grows_up_to_its_bound_and_the_next_one_starts_there(chunk_seconds, bandwidth, expected):
     store = Connections(chunk_seconds, bandwidth_bytes_per_second=bandwidth)
     store.download(130)
-    assert store.most_at_once == expected
+    assert store.max_at_once == expected
     with store.pool() as pool:
         assert pool.size == expected
 
 
 def test_only_downloads_wait_for_a_measured_throughput():
     limiter = RequestLimiter()
-    limiter.proven_bytes = MOST * CHUNK
-    for sources, expected in (([limiter], LEAST), ([], MOST)):
-        with ChunkPool([limiter], CHUNK, LEAST, MOST, sources=sources) as pool:
+    limiter.proven_bytes = MAXIMUM * CHUNK
+    for sources, expected in (([limiter], MINIMUM), ([], MAXIMUM)):
+        with ChunkPool([limiter], CHUNK, MINIMUM, MAXIMUM, sources=sources) as pool:
             assert pool.size == expected

@@ -5,12 +5,12 @@ import pytest
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.limiter import RequestLimiter
 from cinderbank.bank.store.pool_size import PoolSize
-from tests.bench.wide_simulation import CHUNK_BYTES, KIB, LEAST_CHUNKS, LINKS, MIB, MOST_CHUNKS, Link, simulate
+from tests.bench.wide_simulation import CHUNK_BYTES, KIB, LINKS, MAX_CHUNKS, MIB, MIN_CHUNKS, Link, simulate
 
 
 def pool_of(limiter, *, downloads=True):
     limiter.serves_ranges = True
-    return PoolSize([limiter], [limiter] if downloads else [], CHUNK_BYTES, LEAST_CHUNKS, MOST_CHUNKS)
+    return PoolSize([limiter], [limiter] if downloads else [], CHUNK_BYTES, MIN_CHUNKS, MAX_CHUNKS)
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ def pool_of(limiter, *, downloads=True):
 def test_slow_connections_get_ranges_instead_of_more_memory(link, mean_connections):
     found = simulate(link, 512)
     assert 512 * CHUNK_BYTES / found.seconds > mean_connections * link.connection_bytes_per_second
-    assert (found.most_chunks, found.most_connections) == (MOST_CHUNKS, concurrency.MAX_REQUESTS)
+    assert (found.max_chunks, found.max_connections) == (MAX_CHUNKS, concurrency.MAX_REQUESTS)
 
 
 @pytest.mark.parametrize("name", ["nearby", "shared 10 MiB/s", "1 MiB/s each, no ranges"])
@@ -31,13 +31,13 @@ def test_a_chunk_takes_one_request_where_ranges_cannot_help(name):
 
 def test_a_thin_link_gets_no_more_bytes_in_flight_and_few_trials():
     found = simulate(LINKS["shared 256 KiB/s"], 300)
-    assert (found.most_chunks, found.most_connections) == (LEAST_CHUNKS, 2 * LEAST_CHUNKS)
+    assert (found.max_chunks, found.max_connections) == (MIN_CHUNKS, 2 * MIN_CHUNKS)
     assert found.requests < 1.5 * 300
 
 
 def test_data_that_compresses_well_gets_as_many_chunks_in_flight():
     noise, text = simulate(LINKS["1.2 s"], 100), simulate(LINKS["1.2 s, text"], 100)
-    assert text.most_chunks == noise.most_chunks == MOST_CHUNKS
+    assert text.max_chunks == noise.max_chunks == MAX_CHUNKS
     assert text.seconds <= noise.seconds
 
 
@@ -46,10 +46,10 @@ def test_large_chunks_after_small_ones_do_not_flood_a_thin_link():
     for _ in range(100):
         limiter.record_stored_share(0.0)
     started = 0
-    while started < concurrency.max_downloads(limiter.pace, CHUNK_BYTES):
+    while started < concurrency.max_downloads(limiter.state, CHUNK_BYTES):
         limiter.record_stored_share(1.0)
         started += 1
-    assert started <= 1.5 * LEAST_CHUNKS
+    assert started <= 1.5 * MIN_CHUNKS
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_a_repeated_job_starts_small_and_keeps_the_maximum():
     limiter = RequestLimiter(150)
     limiter.start_small()
     pool = pool_of(limiter)
-    assert (pool.chunks, pool.ranges, limiter.pace.most) == (6, 1, 150)
+    assert (pool.chunks, pool.ranges, limiter.state.maximum) == (6, 1, 150)
 
 
 def test_slow_down_takes_the_ranges_away_and_so_does_the_end_of_a_transfer():

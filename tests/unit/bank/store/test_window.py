@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.bank.store.window import Bounds, open_window, record_chunk
 
-LEAST = 6
+MINIMUM = 6
 pytestmark = pytest.mark.parametrize("seed", range(3))
 
 
@@ -25,13 +25,13 @@ class Link:
     """What SlowDown or concurrentRequests allow."""
     changed_share: float = 1.0
     jitter: float = 0.1
-    most: int = 128
+    maximum: int = 128
 
     def __post_init__(self):
         self.random = random.Random(self.seed)
         self.now = 0.0
-        self.bounds = Bounds(LEAST, self.most, self.most)
-        self.window = open_window(LEAST, self.now, self.bounds)
+        self.bounds = Bounds(MINIMUM, self.maximum, self.maximum)
+        self.window = open_window(MINIMUM, self.now, self.bounds)
         self.sending = []
         """The start time and the remaining work of each chunk."""
         self.computing = []
@@ -75,23 +75,23 @@ class Link:
             self.sizes.append(self.window.size)
 
 
-@pytest.mark.parametrize(("most", "speedup"), [(38, 4.5), (128, 9)])
-def test_slow_connections_get_all_the_memory_within_a_short_transfer(seed, most, speedup):
-    link = Link(seed, 4.0, cpu_capacity=50, jitter=0.03, most=most)
-    assert link.run(512) > speedup * LEAST / link.chunk_seconds
-    assert max(link.sizes) == most
+@pytest.mark.parametrize(("maximum", "speedup"), [(38, 4.5), (128, 9)])
+def test_slow_connections_get_all_the_memory_within_a_short_transfer(seed, maximum, speedup):
+    link = Link(seed, 4.0, cpu_capacity=50, jitter=0.03, maximum=maximum)
+    assert link.run(512) > speedup * MINIMUM / link.chunk_seconds
+    assert max(link.sizes) == maximum
 
 
 @pytest.mark.parametrize(
     ("options", "best"),
     [
-        pytest.param({"chunk_seconds": 0.4, "most": 40}, 100, id="high latency"),
-        pytest.param({"chunk_seconds": 0.4, "most": 40, "jitter": 0.6}, 100, id="erratic latency"),
+        pytest.param({"chunk_seconds": 0.4, "maximum": 40}, 100, id="high latency"),
+        pytest.param({"chunk_seconds": 0.4, "maximum": 40, "jitter": 0.6}, 100, id="erratic latency"),
         pytest.param({"chunk_seconds": 0.08, "cpu_capacity": 200}, 200, id="large node"),
         pytest.param({"chunk_seconds": 1.0, "capacity": 25}, 25, id="shared link"),
         pytest.param({"chunk_seconds": 0.4, "requests": 10}, 25, id="SlowDown"),
         pytest.param(
-            {"chunk_seconds": 4.0, "changed_share": 0.2, "cpu_capacity": 200, "most": 40}, 50, id="incremental"
+            {"chunk_seconds": 4.0, "changed_share": 0.2, "cpu_capacity": 200, "maximum": 40}, 50, id="incremental"
         ),
     ],
 )
@@ -108,41 +108,41 @@ def test_it_finds_the_throughput_without_many_idle_chunks(seed, options, best):
 def test_it_stays_small_where_more_chunks_gain_nothing(seed, limit):
     link = Link(seed, 0.03, **limit)
     link.run(3000)
-    assert max(link.sizes) <= 3 * LEAST
-    assert link.mean_size < 1.5 * LEAST
+    assert max(link.sizes) <= 3 * MINIMUM
+    assert link.mean_size < 1.5 * MINIMUM
 
 
 def test_it_follows_a_link_that_changes(seed):
-    link = Link(seed, 1.0, most=40)
-    for capacity, fewest, most in ((4, LEAST, 9), (inf, 34, 40), (4, LEAST, 9)):
+    link = Link(seed, 1.0, maximum=40)
+    for capacity, fewest, maximum in ((4, MINIMUM, 9), (inf, 34, 40), (4, MINIMUM, 9)):
         link.capacity = capacity
         link.run(1000)
         link.run(500)
-        assert fewest <= link.mean_size <= most
+        assert fewest <= link.mean_size <= maximum
 
 
 def test_growth_that_only_seemed_to_pay_off_is_undone_before_the_next_trial(seed):
     link = Link(seed, 0.001, cpu_capacity=25, jitter=0.02)
-    while link.window.size == LEAST:
+    while link.window.size == MINIMUM:
         link.run(1)
     link.cpu_capacity = 33  # another process has ended just as the trial begins
-    link.run(2 * LEAST)
+    link.run(2 * MINIMUM)
     lucky_size = link.window.proven_size
-    assert lucky_size > LEAST
+    assert lucky_size > MINIMUM
     link.run(400)
-    assert max(link.sizes[: link.sizes.index(LEAST)]) == lucky_size
+    assert max(link.sizes[: link.sizes.index(MINIMUM)]) == lucky_size
 
 
 def test_a_slow_first_round_is_no_reason_to_keep_growing(seed):
     """With TLS to a nearby store, the first round has half the throughput of later ones, whatever their size."""
     noise = random.Random(seed)
     now = 0.0
-    bounds = Bounds(LEAST, 40, 40)
-    window = open_window(LEAST, now, bounds)
+    bounds = Bounds(MINIMUM, 40, 40)
+    window = open_window(MINIMUM, now, bounds)
     sizes = []
     for number in range(400):
-        chunks_per_second = 15 if number < LEAST else 30
+        chunks_per_second = 15 if number < MINIMUM else 30
         now += noise.uniform(0.9, 1.1) / chunks_per_second
         window = record_chunk(window, now, window.size / chunks_per_second, bounds)
         sizes.append(window.size)
-    assert max(sizes) == 2 * LEAST
+    assert max(sizes) == 2 * MINIMUM

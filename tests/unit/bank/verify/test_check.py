@@ -18,7 +18,7 @@ from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Check
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, SelectionFailure
 from cinderbank.ports.jobs import CheckProgress
-from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, reseal, sample
+from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, recommit, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 
@@ -103,7 +103,7 @@ def test_a_cut_chunk_is_found_without_reading_all(store: MemoryStore, cut: int) 
 
 
 @pytest.mark.parametrize("level", list(Level))
-def test_manifest_seal_and_index_are_looked_at_on_every_level(level: Level) -> None:
+def test_manifest_commit_record_and_index_are_looked_at_on_every_level(level: Level) -> None:
     keys = [layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)]
     keys.append(layout.index_part(SITE, BACKUP, VOLUME, 1, 0))
     for key in keys:
@@ -127,14 +127,14 @@ def test_a_lost_index_part_loses_what_it_tells_of(store: MemoryStore) -> None:
 
 
 def test_what_a_newer_writer_made_is_not_called_damaged(store: MemoryStore) -> None:
-    reseal(store, b'"required":[]', b'"required":["warp"]')
+    recommit(store, b'"required":[]', b'"required":["warp"]')
     found = check(store)
     assert found[BACKUP].outcome is CheckOutcome.UNCHECKED
     assert "warp" in found[BACKUP].problem
     assert reports(store) == []
 
 
-def test_damage_is_reported_in_the_bank_and_known_to_who_lends(store: MemoryStore) -> None:
+def test_damage_is_reported_in_the_bank_and_known_to_later_backups(store: MemoryStore) -> None:
     store.flip(chunk(2), 400)
     check(store)
     assert len(reports(store)) == 1

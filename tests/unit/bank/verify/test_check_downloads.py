@@ -16,15 +16,15 @@ from tests.fakes.far_store import FarStore
 from tests.fakes.volumes import BACKUPS, database
 
 
-def patched_volume(nights, *, chunks=6, **options):
-    rng = random.Random(nights)
+def patched_volume(days, *, chunks=6, **options):
+    rng = random.Random(days)
     volume = database(rng, chunks, **options)
-    for night in range(nights):
-        volume.back_up(night)
+    for day in range(days):
+        volume.back_up(day)
         volume.scatter(rng, 2 * chunks)
-        if night == 1:
+        if day == 1:
             volume.write(CHUNK, rng.randbytes(CHUNK))
-    assert sum(len(objects) > 1 for objects in volume.objects(nights - 1)) > chunks / 2
+    assert sum(len(objects) > 1 for objects in volume.objects(days - 1)) > chunks / 2
     return volume
 
 
@@ -49,8 +49,8 @@ def test_no_object_of_a_backup_is_downloaded_twice(is_encrypted):
 @pytest.mark.parametrize("deleted", [(0, 1), (2,), (0, 2, 3)])
 def test_no_chunk_is_downloaded_twice_after_deletions(deleted):
     volume = patched_volume(7)
-    for night in deleted:
-        assert volume.bank().delete(SITE, BACKUPS[night])
+    for day in deleted:
+        assert volume.bank().delete(SITE, BACKUPS[day])
     damaged, repeated = check(volume)
     assert not damaged
     assert not [key for key in repeated if "/chunks/" in key]
@@ -59,25 +59,25 @@ def test_no_chunk_is_downloaded_twice_after_deletions(deleted):
 @pytest.mark.parametrize("deleted", [(), (0,)])
 def test_a_changed_byte_in_any_object_marks_the_backups_that_cannot_be_read(deleted):
     volume = patched_volume(4, chunks=3)
-    for night in deleted:
-        assert volume.bank().delete(SITE, BACKUPS[night])
-    nights = [night for night in range(4) if night not in deleted]
+    for day in deleted:
+        assert volume.bank().delete(SITE, BACKUPS[day])
+    days = [day for day in range(4) if day not in deleted]
     users = {}
-    for night in nights:
-        for objects in volume.objects(night):
+    for day in days:
+        for objects in volume.objects(day):
             for stored in objects:
-                users.setdefault(stored.key, set()).add(BACKUPS[night])
+                users.setdefault(stored.key, set()).add(BACKUPS[day])
 
-    def is_readable(night):
+    def is_readable(day):
         try:
-            return volume.read(night) == volume.contents[night]
+            return volume.read(day) == volume.contents[day]
         except DataCorrupt:
             return False
 
     for key, backups in users.items():
         bit = 8 * (len(volume.store.objects[key]) // 2)
         volume.store.flip(key, bit)
-        unreadable = {BACKUPS[night] for night in nights if not is_readable(night)}
+        unreadable = {BACKUPS[day] for day in days if not is_readable(day)}
         assert unreadable <= check(volume)[0] <= backups, key
         volume.store.flip(key, bit)
 
@@ -111,10 +111,10 @@ def test_the_progress_counts_the_bytes_from_the_first_download_on():
 
 
 def test_the_requests_for_encrypted_backups_do_not_wait_for_each_other():
-    nights = 32
-    volume = patched_volume(nights, chunks=2, is_encrypted=True, store=FarStore())
+    days = 32
+    volume = patched_volume(days, chunks=2, is_encrypted=True, store=FarStore())
     cost = volume.store.cost(lambda: check(volume, Level.EXISTENCE))
-    assert cost.round_trips < 1.5 * nights
+    assert cost.round_trips < 1.5 * days
 
 
 def test_an_outage_that_only_the_comparison_of_copies_meets_ends_the_check():
@@ -130,18 +130,18 @@ def test_an_outage_that_only_the_comparison_of_copies_meets_ends_the_check():
 
 
 def test_a_new_backup_reads_the_headers_of_its_encrypted_bases_in_parallel():
-    nights = 12
+    days = 12
     rng = random.Random(1)
-    volume = database(rng, nights, is_encrypted=True, store=FarStore(), block_bytes=0)
-    for night in range(nights):
-        volume.write(night * CHUNK, rng.randbytes(100))
-        volume.back_up(night)
+    volume = database(rng, days, is_encrypted=True, store=FarStore(), block_bytes=0)
+    for day in range(days):
+        volume.write(day * CHUNK, rng.randbytes(100))
+        volume.back_up(day)
     keys, geometry = volume.bank().writing_keys(), Geometry(len(volume.content), CHUNK)
 
-    def lend():
-        base = open_base(volume.store, BaseRef(SITE, BACKUPS[nights - 1], VOLUME), VOLUME, geometry, keys)
-        assert all(base.lent())
+    def reuse():
+        base = open_base(volume.store, BaseRef(SITE, BACKUPS[days - 1], VOLUME), VOLUME, geometry, keys)
+        assert all(base.reusable())
 
-    cost = volume.store.cost(lend)
-    assert cost.requests > 2 * nights
-    assert cost.round_trips < nights
+    cost = volume.store.cost(reuse)
+    assert cost.requests > 2 * days
+    assert cost.round_trips < days

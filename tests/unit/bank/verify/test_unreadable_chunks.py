@@ -57,11 +57,11 @@ def test_one_archived_chunk_leaves_every_backup_that_needs_it_unchecked(whole, l
 def test_exactly_the_chunks_that_the_store_withholds_are_stored_again(whole, name):
     whole.store.archive("/chunks/", name, readable=True)
     assert outcomes(whole.bank(PARIS)) == ["ok", "ok"]
-    assert whole.bank(PARIS).find_chunks(PARIS, SECOND).is_whole
+    assert whole.bank(PARIS).find_chunks(PARIS, SECOND).is_intact
     for index in (3, 9):
         whole.store.archive(layout.chunk(PARIS, FIRST, 1, index), name)
     found = whole.bank(PARIS).find_chunks(PARIS, SECOND)
-    assert (found.is_whole, found.problem_reason) == (False, "BankObjectArchived")
+    assert (found.is_intact, found.problem_reason) == (False, "BankObjectArchived")
     whole.back_up(PARIS, THIRD, DISK, "abcdefghijkX")
     assert own_chunks(whole, THIRD) == [3, 9]
     assert whole.restore(PARIS, THIRD) == chunks("abcdefghijkX")
@@ -84,7 +84,7 @@ def test_an_instant_class_costs_no_request_but_one_for_each_data_key(whole):
     assert sum(verb == "GET" and "/chunks/" in key for verb, key in whole.store.requests) == 2 * len(whole.keks)
 
 
-def test_a_chunk_that_is_restored_for_some_days_is_ok_but_is_not_borrowed(whole):
+def test_a_chunk_that_is_restored_for_some_days_is_ok_but_is_not_reused(whole):
     restored = layout.chunk(PARIS, FIRST, 1, 4)
     whole.store.archive(restored, readable=True)
     header = {"x-amz-restore": 'ongoing-request="false", expiry-date="Fri, 25 Dec 2026 00:00:00 GMT"'}
@@ -119,7 +119,7 @@ def test_a_chunk_that_was_cut_short_is_found_before_a_restore(whole):
 
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("lost", [[KEK], [KEK, SPARE]], ids=["not ours", "lost"])
-def test_borrowed_chunks_under_a_data_key_that_we_lack(level, lost):
+def test_reused_chunks_under_a_data_key_that_we_lack(level, lost):
     whole, names = WholeBank(keks=[KEK, SPARE]), []
     for backup_id, content in ((FIRST, "abcd"), (SECOND, "aXYd"), (THIRD, "aXYZ")):
         names.append(whole.bank(PARIS).keys.new_data_key(list_keys(whole.store)).id.hex())

@@ -200,7 +200,7 @@ def test_sets_and_singles_share_a_small_snapshot_quota(cloud):
         nova.add(name, 3, image="")
         cloud._add("volumes", {"name": f"spare-{name}"})
     command(ALL)
-    assert len(stored()) == 13 and nova.most_snapshots <= 3 and not nova.leftovers()
+    assert len(stored()) == 13 and nova.max_snapshots <= 3 and not nova.leftovers()
 
 
 @pytest.mark.sweep
@@ -220,19 +220,19 @@ def test_a_repeat_finishes_a_killed_command_although_attachments_have_changed(no
 
 @pytest.mark.sweep
 def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
-    def night(days_ago, code=0):
+    def day(days_ago, code=0):
         with time_machine.travel(time.time() - days_ago * DAY):
             items = json.loads(command(ALL, code)[0])["items"]
         return {each["status"]["source"]["name"]: each["status"]["backupID"] for each in items}
 
     nova.add("web")
-    night(3)
-    whole = night(2)
+    day(3)
+    whole = day(2)
     nova.rule = lambda request: Answer(403) if request.path.endswith("/os-volume_attachments") else None
     with time_machine.travel(time.time() - DAY):
         command(f"{ALL} --exclude web-root", 1)
     nova.rule = refuse_to_list
-    singles = night(0, 1)
+    singles = day(0, 1)
     command("bank prune --keep-last 1 --yes")
     kept = {each["backupID"] for each in stored()}
     assert kept == {whole["web-0"], whole["web-root"], *singles.values()}
@@ -294,7 +294,7 @@ def cron(tmp_path, monitor):
 
 
 @pytest.mark.sweep
-def test_the_documented_script_pings_only_after_a_good_night(nova, cloud, cron, monitor, tmp_path):
+def test_the_documented_script_pings_only_after_a_good_day(nova, cloud, cron, monitor, tmp_path):
     web = nova.add("web")
     (tmp_path / "clouds.yaml").unlink()
     exports = {f"OS_{key.upper()}": value for key, value in cloud.clouds_yaml()["clouds"]["here"]["auth"].items()}

@@ -32,7 +32,7 @@ class Nova:
 
     def __init__(self, cloud):
         self.cloud, self.servers, self.broken, self.created = cloud, {}, set(), []
-        self.snapshot_quota, self.most_snapshots = 10, 0
+        self.snapshot_quota, self.max_snapshots = 10, 0
         self._other_services, cloud.answer_to = cloud.answer_to, self._answer
         cloud.regions["compute"] = ["One"]
         self.access = JobCloud("here", json.dumps(cloud.clouds_yaml()).encode())
@@ -50,7 +50,7 @@ class Nova:
 
     def _answer(self, request):
         cloud, snapshots = self.cloud, len(self.cloud.things["snapshots"])
-        self.most_snapshots = max(self.most_snapshots, snapshots)
+        self.max_snapshots = max(self.max_snapshots, snapshots)
         match request.path.split("/")[3:]:
             case [_, "limits"]:
                 limits = {"maxTotalSnapshots": self.snapshot_quota, "totalSnapshotsUsed": snapshots}
@@ -164,7 +164,7 @@ def test_a_project_fits_into_the_default_snapshot_quota(nova, servers, volumes):
     for number in range(servers):
         nova.add(f"s{number}", volumes, image="")
     assert reasons(command(ALL)[0], "Together") == {f"s{n} TakenTogether": volumes for n in range(servers)}
-    assert nova.most_snapshots <= nova.snapshot_quota and nova.leftovers() == []
+    assert nova.max_snapshots <= nova.snapshot_quota and nova.leftovers() == []
 
 
 @pytest.mark.sweep

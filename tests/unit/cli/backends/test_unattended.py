@@ -126,7 +126,7 @@ def systemd_service():
     return shlex.split(line.replace("$$", "$"))
 
 
-def night(words, home, program):
+def day(words, home, program):
     (home / "bin").mkdir(exist_ok=True)
     (home / "bin/cinderbank").write_text(f"#!/bin/sh\n{program}\n")
     (home / "bin/cinderbank").chmod(0o755)
@@ -136,14 +136,14 @@ def night(words, home, program):
 
 
 @pytest.mark.parametrize("documented", [cron_line, systemd_service])
-def test_the_documented_job_reports_a_night_without_a_backup(cloud, s3, tmp_path, documented):
+def test_the_documented_job_reports_a_day_without_a_backup(cloud, s3, tmp_path, documented):
     (tmp_path / "clouds.yaml").unlink()
     auth = cloud.clouds_yaml()["clouds"]["here"]["auth"]
     (tmp_path / "openrc.sh").write_text("".join(f"export OS_{key.upper()}={value}\n" for key, value in auth.items()))
     program = f'exec "{sys.executable}" -m cinderbank "$@"'
-    assert night(documented(), tmp_path, program) == 0
+    assert day(documented(), tmp_path, program) == 0
     cloud.login = Answer(401, {"error": {"code": 401, "title": "Unauthorized", "message": "wrong password"}})
-    assert night(documented(), tmp_path, program) == 66
+    assert day(documented(), tmp_path, program) == 66
     assert backed_up(s3) == [VOLUME]
 
 
@@ -151,5 +151,5 @@ def test_the_documented_job_reports_a_night_without_a_backup(cloud, s3, tmp_path
 @pytest.mark.parametrize("step", ["--all-volumes", "prune", "gc"])
 def test_the_documented_job_runs_every_step_and_reports_the_one_that_fails(tmp_path, documented, step):
     (tmp_path / "openrc.sh").touch()
-    assert night(documented(), tmp_path, f'echo "$2" >> ~/steps; [ "$2" != {step} ] || exit 75') == 75
+    assert day(documented(), tmp_path, f'echo "$2" >> ~/steps; [ "$2" != {step} ] || exit 75') == 75
     assert (tmp_path / "steps").read_text().split() == ["--all-volumes", "prune", "gc"]

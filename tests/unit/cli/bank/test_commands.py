@@ -252,12 +252,12 @@ def test_a_hash_that_differs_at_the_end_is_refused_and_salvaged(
     """Every chunk is right, and yet it is not the volume: the manifest was forged."""
     from cinderbank.bank.format.manifest import object_digest
 
-    key, seal = layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)
+    key, commit_record = layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)
     old = bank.store.objects[key]
     at = old.index(b'"content_hash":"') + 16
     bank.store.rewrite(key, old[at : at + 64], b"0" * 64)
     forged = object_digest(bank.store.objects[key])
-    bank.store.rewrite(seal, object_digest(old).encode(), forged.encode())
+    bank.store.rewrite(commit_record, object_digest(old).encode(), forged.encode())
     assert bank_command("export", BACKUP, "out.raw") == 65
     assert not (tmp_path / "out.raw").exists()
     assert bank_command("export", BACKUP, "out.raw", "--salvage") == 1

@@ -81,13 +81,13 @@ def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.
     assert answered == PAGE.read_text()
 
 
-def test_the_table_of_exit_codes_is_whole() -> None:
+def test_the_table_of_exit_codes_is_complete() -> None:
     codes = {value for name, value in vars(exit_codes).items() if name.isupper() and isinstance(value, int)}
     text = (REFERENCE / "exit-codes.md").read_text()
     assert {int(row) for row in re.findall(r"^\| (\d+) \|", text, re.M)} == codes
 
 
-def test_the_table_of_fields_is_whole() -> None:
+def test_the_table_of_fields_is_complete() -> None:
     from cinderbank.cli.bank_config.file import BankFile
 
     text = (REFERENCE / "bank-configuration.md").read_text().partition("## Selecting a bank")[0]

@@ -19,9 +19,9 @@ def keks(s3: S3Server, tmp_path: Path) -> dict[str, KeyEncryptionKey]:
     """`good` opens the bank; `old` did, and was removed; `wrong` never did."""
     made = {name: generate_kek(tmp_path / f"{name}.key") for name in ("good", "old", "wrong")}
     back_up(s3.store, CONTENT, keks=[made["old"]])
-    ring = bank_on(s3.store, keks=[made["old"]]).keys
-    assert ring is not None
-    rotate_kek(ring, made["old"].id, made["good"])
+    key_ring = bank_on(s3.store, keks=[made["old"]]).keys
+    assert key_ring is not None
+    rotate_kek(key_ring, made["old"].id, made["good"])
     return made
 
 

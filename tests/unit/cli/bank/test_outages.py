@@ -152,7 +152,9 @@ def test_an_import_adapts_to_a_proxy_that_resets_further_connections(s3, clock, 
     limiter = RequestLimiter(clock=lambda: 0.0)
     monkeypatch.setattr("cinderbank.stores.opening.RequestLimiter", lambda *limits: limiter)
     content = write_disk(6)
-    s3.rules.append(lambda request: RESET if "/chunks/" in request.key and limiter.pace.allowed > connections else None)
+    s3.rules.append(
+        lambda request: RESET if "/chunks/" in request.key and limiter.state.allowed > connections else None
+    )
     assert bank("import", "disk", "--name", "db") == 0
     s3.rules.clear()
     assert bank("export", "db", "out") == 0

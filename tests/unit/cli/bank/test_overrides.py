@@ -25,7 +25,7 @@ def test_gc_deletes_all_chunks_only_if_the_limit_is_raised(s3, capsys):
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])
-def test_a_full_check_takes_back_a_drill_only_if_the_backup_is_whole(s3, is_damaged):
+def test_a_full_check_takes_back_a_drill_only_if_the_backup_is_intact(s3, is_damaged):
     back_up(s3.store, CONTENT)
     damage_reports.report_drill(s3.store, SITE, str(uuid.uuid4()), layout.CommitKey(SITE, BACKUP, VOLUME), NOW)
     if is_damaged:

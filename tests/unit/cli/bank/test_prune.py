@@ -21,11 +21,11 @@ OTHER = str(uuid.UUID(int=7, version=4))
 
 
 @pytest.fixture
-def nights(s3, bank_file):
+def back_up_on(s3, bank_file):
     """Makes a backup on each of these days, and returns their ids."""
     bank_file.write_text(f"{s3.bank_file}site: {SITE}\n")
 
-    def nights(days, volume_id=VOLUME, keks=(), **about):
+    def back_up_on(days, volume_id=VOLUME, keks=(), **about):
         bank, ids = bank_on(s3.store, keks=keks, now=lambda: NOW + timedelta(days=max(days) + 1)), []
         for day in days:
             ids.append(backup_id := numbered_id(int(day * DAY) + (volume_id != VOLUME)))
@@ -33,10 +33,10 @@ def nights(s3, bank_file):
             described = {"volume_id": volume_id, "snapshot_at": listing.begun_at(backup_id), **about}
             where = {"bank_id": bank.open().bank_id, "backup_id": backup_id, "keys": bank.writing_keys()}
             write_chunks(s3.store, sample("tr"), **where, about=described)
-            bank.seal(SITE, backup_id, volume_id)
+            bank.commit(SITE, backup_id, volume_id)
         return ids
 
-    return nights
+    return back_up_on
 
 
 @pytest.fixture
@@ -52,8 +52,8 @@ def prune(s3, capsys):
     return prune
 
 
-def test_two_nights_of_cron(nights, prune, s3):
-    ids, other = nights([0, 1, 2, 2.1, 3]), nights([0], OTHER)
+def test_two_days_of_cron(back_up_on, prune, s3):
+    ids, other = back_up_on([0, 1, 2, 2.1, 3]), back_up_on([0], OTHER)
     before = dict(s3.store.objects)
     assert "specify what to keep" in prune("--yes", 64)[1].err
     with pytest.raises(SystemExit):
@@ -68,32 +68,32 @@ def test_two_nights_of_cron(nights, prune, s3):
     assert s3.store.objects == before
 
     assert prune("--keep-daily 2 --yes")[0] == [*other, *ids[3:]]
-    ids += nights([4])
+    ids += back_up_on([4])
     assert prune("--keep-daily 2 --yes")[0] == [*other, *ids[4:]]
     assert cli.main(["bank", "check", "--level", "full"]) == 0
 
 
-def test_deletions_are_limited_and_can_be_narrowed(nights, prune):
-    ids, tagged = nights(range(3)), nights(range(3), OTHER, volume_name="logs", tags={"by": "cron"})
+def test_deletions_are_limited_and_can_be_narrowed(back_up_on, prune):
+    ids, tagged = back_up_on(range(3)), back_up_on(range(3), OTHER, volume_name="logs", tags={"by": "cron"})
     left, said = prune("--keep-last 1 --tag by=cron --max-deletes 1 --yes")
     assert set(left) == {*ids, *tagged[1:]} and "1 more are left" in said.err
     assert set(prune("--keep-within 1d --volume db --yes")[0]) == {*ids[1:], *tagged[1:]}
 
 
-def test_nothing_goes_while_the_newest_backup_lacks_a_chunk(nights, prune, s3):
-    ids = nights(range(3))
+def test_nothing_goes_while_the_newest_backup_lacks_a_chunk(back_up_on, prune, s3):
+    ids = back_up_on(range(3))
     del s3.store.objects[layout.chunk(SITE, ids[-1], 1, 0)]
     left, said = prune("--keep-last 1 --yes", 1)
     assert left == ids and "1 chunks are missing" in said.err and "NewestFailed" in said.out
 
 
-def test_nothing_goes_that_cannot_be_read(nights, prune, tmp_path):
-    ids = nights(range(3), keks=[generate_kek(tmp_path / "a.key")])
+def test_nothing_goes_that_cannot_be_read(back_up_on, prune, tmp_path):
+    ids = back_up_on(range(3), keks=[generate_kek(tmp_path / "a.key")])
     assert prune("--keep-last 1 --yes", 2)[0] == ids
 
 
-def test_backups_of_an_operator_and_of_other_sites_are_left_alone(nights, prune, s3, bank_file):
-    ids = nights(range(2), tags={OBJECT_TAG: "team/db"})
+def test_backups_of_an_operator_and_of_other_sites_are_left_alone(back_up_on, prune, s3, bank_file):
+    ids = back_up_on(range(2), tags={OBJECT_TAG: "team/db"})
     left, said = prune("--keep-last 1 --yes")
     assert left == ids and "2 backups belong to an operator" in said.err
     own = bank_file.read_text()
@@ -104,30 +104,30 @@ def test_backups_of_an_operator_and_of_other_sites_are_left_alone(nights, prune,
     assert prune("--keep-last 1 --adopt --yes")[0] == ids[1:]
 
 
-def test_the_last_complete_set_of_a_server_stays(nights, prune):
-    def server(night):
+def test_the_last_complete_set_of_a_server_stays(back_up_on, prune):
+    def server(day):
         volumes = [{"volumeID": each} for each in (VOLUME, OTHER)]
-        return json.dumps({"id": "s", "name": "db", "setID": f"night-{night}", "volumes": volumes})
+        return json.dumps({"id": "s", "name": "db", "setID": f"night-{day}", "volumes": volumes})
 
-    ids = [nights([night], each, server=server(night))[0] for night in (0, 1) for each in (VOLUME, OTHER)]
-    ids += nights([2], server=server(2))
+    ids = [back_up_on([day], each, server=server(day))[0] for day in (0, 1) for each in (VOLUME, OTHER)]
+    ids += back_up_on([2], server=server(2))
     assert "prune all volumes together" in prune(f"--keep-last 1 --volume {VOLUME} --yes", 64)[1].err
     left, said = prune("--keep-last 1 --yes")
     assert left == ids[2:] and "WholeServer" in said.out
 
 
-def test_the_requests_for_each_deletion_do_not_grow_with_the_bank(nights, prune, s3):
+def test_the_requests_for_each_deletion_do_not_grow_with_the_bank(back_up_on, prune, s3):
     requests = {}
     for volume_id, count in ((VOLUME, 15), (OTHER, 60)):
-        nights(range(count), volume_id)
+        back_up_on(range(count), volume_id)
         before = len(s3.store.requests)
         prune("--keep-last 1 --max-deletes 1000 --yes")
         requests[count] = (len(s3.store.requests) - before) / (count - 1)
     assert requests[60] <= 1.3 * requests[15]
 
 
-def test_a_prune_with_nothing_to_delete_completes_an_interrupted_one(nights, prune, s3):
-    first, second = nights([0, 1])
+def test_a_prune_with_nothing_to_delete_completes_an_interrupted_one(back_up_on, prune, s3):
+    first, second = back_up_on([0, 1])
     s3.store.put(layout.tombstone(SITE, first), Tombstone(VOLUME, TombstoneCause.DELETING).dump())
     assert prune("--keep-last 1 --yes")[0] == [second]
     assert [key for key in s3.store.objects if first in key] == [layout.tombstone(SITE, first)]

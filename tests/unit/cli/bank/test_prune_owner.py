@@ -37,7 +37,7 @@ def made(s3, bank_file):
             bank.open_session(SITE, backup_id, volume_id, incremental=False)
             about = {"volume_id": volume_id, "snapshot_at": listing.begun_at(backup_id), "tags": tags or {}}
             write_chunks(s3.store, sample("t"), bank_id=bank.open().bank_id, backup_id=backup_id, about=about)
-            bank.seal(SITE, backup_id, volume_id)
+            bank.commit(SITE, backup_id, volume_id)
         return ids
 
     return made

@@ -20,7 +20,7 @@ from tests.fakes.volumes import BACKUPS, Volume
 from tests.sweeps import sampled
 
 COMMAND = re.compile(r"`?cinderbank (bank (?:repair --run|delete [^`;,]*--yes))`?")
-SEAL = layout.commit_record(SITE, BACKUPS[1], VOLUME)
+COMMIT_RECORD = layout.commit_record(SITE, BACKUPS[1], VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUPS[1], VOLUME)
 INDEX = layout.index_part(SITE, BACKUPS[1], VOLUME, 1, 0)
 
@@ -79,7 +79,7 @@ def spoil_once(prefix: str) -> Harm:
     return harm
 
 
-def lose_rolls(bank: S3Server) -> None:
+def lose_deletion_records(bank: S3Server) -> None:
     for key in [key for key in bank.store.objects if "/rolls/" in key]:
         del bank.store.objects[key]
 
@@ -101,18 +101,18 @@ def half_written(bank: S3Server) -> None:
 
 
 HARM: dict[str, Harm] = {
-    "one copy of the seal": lambda bank: bank.store.flip(SEAL, 100),
+    "one copy of the seal": lambda bank: bank.store.flip(COMMIT_RECORD, 100),
     "one copy of the manifest": lambda bank: bank.store.flip(layout.second_copy(MANIFEST), 100),
-    "seal spoiled": spoil(SEAL),
-    "seal lost": lose(SEAL),
+    "seal spoiled": spoil(COMMIT_RECORD),
+    "seal lost": lose(COMMIT_RECORD),
     "manifest spoiled": spoil(MANIFEST),
     "manifest lost": lose(MANIFEST),
     "index spoiled": spoil(INDEX),
     "index lost": lose(INDEX),
-    "seal and manifest lost": lose(SEAL, MANIFEST),
+    "seal and manifest lost": lose(COMMIT_RECORD, MANIFEST),
     "VOID seal spoiled": spoil_once(f"seals/{BACKUP}"),
     "tomb spoiled": spoil_once("tombs/"),
-    "rolls lost": lose_rolls,
+    "rolls lost": lose_deletion_records,
     "read pin spoiled": spoil_pin,
     "never sealed": half_written,
 }
@@ -168,8 +168,8 @@ def test_delete_works_on_whatever_is_left(bank: S3Server, capsys: pytest.Capture
 
 
 @pytest.mark.parametrize("verb", ["show", "check", "export"])
-@pytest.mark.parametrize("harm", [lose(SEAL), spoil(SEAL)], ids=["lost", "spoiled"])
-def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
+@pytest.mark.parametrize("harm", [lose(COMMIT_RECORD), spoil(COMMIT_RECORD)], ids=["lost", "spoiled"])
+def test_who_asks_for_a_backup_without_its_commit_record_is_sent_to_the_repair(
     bank: S3Server, capsys: pytest.CaptureFixture[str], harm: Harm, verb: str
 ) -> None:
     harm(bank)

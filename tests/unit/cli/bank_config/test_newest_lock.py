@@ -12,9 +12,9 @@ from tests.fakes.locked_site import DAY, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
 
 
-def site_with(lock, nights=1):
+def site_with(lock, days=1):
     site = LockedSite(VersionedMemoryStore(), chunks=3, lock=lock, is_encrypted=True)
-    site.nights(nights)
+    site.days(days)
     return site
 
 
@@ -28,12 +28,12 @@ def rewrite_days(store, days):
 
 @pytest.mark.parametrize("lock", [None, LOCK, LockSetting(LockMode.GOVERNANCE, 1)])
 def test_the_setting_is_that_of_the_newest_backup_in_all_banks(lock):
-    older, newer = site_with(LockSetting(LockMode.COMPLIANCE, 90)), site_with(lock, nights=2)
+    older, newer = site_with(LockSetting(LockMode.COMPLIANCE, 90)), site_with(lock, days=2)
     assert find_newest_lock([older.store, newer.store, VersionedMemoryStore()]) == lock
 
 
 def test_without_recorded_days_the_backups_of_one_generation_show_them():
-    site = site_with(LOCK, nights=10)
+    site = site_with(LOCK, days=10)
     rewrite_days(site.store, None)
     assert find_newest_lock([site.store]) == LOCK
 
@@ -41,7 +41,7 @@ def test_without_recorded_days_the_backups_of_one_generation_show_them():
 def test_forged_days_do_not_exceed_the_lock():
     site = site_with(LOCK)
     rewrite_days(site.store, 3650)
-    assert find_newest_lock([site.store]).days * DAY <= LOCK.most_days * DAY
+    assert find_newest_lock([site.store]).days * DAY <= LOCK.max_days * DAY
 
 
 def test_init_proposes_and_prints_it(capsys):

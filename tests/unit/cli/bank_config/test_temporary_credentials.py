@@ -90,9 +90,9 @@ class Validating(kube_server.WatchedKube):
             found["status"] = {"observedGeneration": 1, "looks": self.looks}
         return found
 
-    def page(self, collection, *arguments):
-        found = super().page(collection, *arguments)
-        return found | {"items": [self.get(BANK)]} if collection.endswith("banks") and found["items"] else found
+    def page(self, gc, *arguments):
+        found = super().page(gc, *arguments)
+        return found | {"items": [self.get(BANK)]} if gc.endswith("banks") and found["items"] else found
 
 
 @pytest.fixture

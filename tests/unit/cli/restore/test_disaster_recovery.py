@@ -39,29 +39,29 @@ class Rebuilt:
         raw = deep_merge(deep_merge(raw, changes), {"metadata": {"namespace": namespace}})
         self.kube.put(object_path(raw["kind"], namespace, raw["metadata"]["name"]), raw)
 
-    def bank(self, namespace, name, *claims, site="paris", hours=1):
+    def bank(self, namespace, name, *pvcs, site="paris", hours=1):
         self.put(namespace, samples.bank(catalog={"lastSyncTime": samples.ago(0)}), metadata={"name": name})
-        for claim in claims:
+        for pvc in pvcs:
             self.put(
                 namespace,
-                samples.point(claim, hours, site=site),
-                metadata={"name": f"{name}-{site}-{claim}", "labels": {BANK_LABEL: name}},
+                samples.point(pvc, hours, site=site),
+                metadata={"name": f"{name}-{site}-{pvc}", "labels": {BANK_LABEL: name}},
                 spec={"bankRef": {"name": name}},
-                status={"tags": {lineage.PVC_NAMESPACE_TAG: "team", lineage.PVC_NAME_TAG: claim}},
+                status={"tags": {lineage.PVC_NAMESPACE_TAG: "team", lineage.PVC_NAME_TAG: pvc}},
             )
 
-    def reserved(self, claim):
+    def reserved(self, pvc):
         status = {
             "phase": "Finalizing",
             "resolved": {"site": "paris", "snapshotTime": samples.ago(1)},
             "swap": {"stage": "Reserved", "time": samples.ago(0)},
-            "claim": {"persistentVolume": f"volume-of-{claim}"},
+            "claim": {"persistentVolume": f"volume-of-{pvc}"},
         }
-        spec = {"target": {"persistentVolumeClaim": {"name": claim, "mode": "Reserve"}}}
-        self.put("team", {"kind": "VolumeRestore", "metadata": {"name": claim}, "spec": spec, "status": status})
-        uid = self.kube.get(object_path("VolumeRestore", "team", claim))["metadata"]["uid"]
+        spec = {"target": {"persistentVolumeClaim": {"name": pvc, "mode": "Reserve"}}}
+        self.put("team", {"kind": "VolumeRestore", "metadata": {"name": pvc}, "spec": spec, "status": status})
+        uid = self.kube.get(object_path("VolumeRestore", "team", pvc))["metadata"]["uid"]
         metadata = {"name": persistent_volume_name(uid), "labels": {RESTORE_TAG: uid}}
-        volume = {"metadata": metadata, "spec": {"claimRef": {"namespace": "team", "name": claim}}}
+        volume = {"metadata": metadata, "spec": {"claimRef": {"namespace": "team", "name": pvc}}}
         self.kube.put(persistent_volume_path(metadata["name"]), volume)
 
     def run(self, *words):
@@ -86,7 +86,7 @@ def reasons(found):
     return {each["name"]: each["reason"] for each in found["problems"]}
 
 
-def test_a_claim_that_only_another_bank_of_the_namespace_has_is_not_missed(site, capsys):
+def test_a_pvc_that_only_another_bank_of_the_namespace_has_is_not_missed(site, capsys):
     site.bank("team", "lost", "data", "wal")
     assert reasons(plan(site, capsys, "-A")) == {"team/wal": "ClaimInOtherBank"}
     assert reasons(plan(site, capsys, "--bank", "main")) == {}
@@ -98,9 +98,7 @@ def test_a_claim_that_only_another_bank_of_the_namespace_has_is_not_missed(site,
 @pytest.mark.parametrize(
     ("copy_to", "hours", "is_missed"), [("offsite", 49, False), ("offsite", 25, True), ("other", 49, True)]
 )
-def test_a_claim_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync(
-    site, capsys, copy_to, hours, is_missed
-):
+def test_a_pvc_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync(site, capsys, copy_to, hours, is_missed):
     site.bank("team", "offsite", "data")
     site.bank("team", "offsite", "old", hours=hours)
     site.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"copyTo": {"name": copy_to}}})
@@ -109,7 +107,7 @@ def test_a_claim_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync
     assert any(each.endswith("--bank offsite restores them: old") for each in found["warnings"]) != is_missed
 
 
-def test_a_bank_that_has_lost_all_claims_has_not_given_one_up(site, capsys):
+def test_a_bank_that_has_lost_all_pvcs_has_not_given_one_up(site, capsys):
     site.bank("team", "offsite", "data")
     site.bank("team", "offsite", "weekly", hours=100)
     site.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"copyTo": {"name": "offsite"}}})
@@ -117,7 +115,7 @@ def test_a_bank_that_has_lost_all_claims_has_not_given_one_up(site, capsys):
     assert reasons(plan(site, capsys)) == {"team/weekly": "ClaimInOtherBank"}
 
 
-def test_a_claim_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):
+def test_a_pvc_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):
     site.bank("spare", "main", "data", "wal")
     assert plan(site, capsys, "-A")["warnings"][-1].endswith("another namespace lists them: wal")
 
@@ -149,7 +147,7 @@ def test_an_earlier_reservation_does_not_pass_for_an_earlier_time_or_another_sit
     assert "rollback --pvc data --site=lyon '--tag=why=a b'" in problem["action"]
 
 
-def test_a_claim_that_only_a_bank_of_the_past_has_is_not_missed_by_the_present(site, capsys):
+def test_a_pvc_that_only_a_bank_of_the_past_has_is_not_missed_by_the_present(site, capsys):
     site.bank("team", "past", "data", "wal")
     site.kube.merge_patch(object_path("BackupBank", "team", "past"), {"spec": {"at": samples.ago(0.5)}})
     assert reasons(plan(site, capsys)) == {}

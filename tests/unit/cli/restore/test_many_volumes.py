@@ -32,7 +32,7 @@ def bank(**catalog):
     return samples.bank(catalog={"lastSyncTime": samples.ago(0), "leftOut": 97_000, **catalog})
 
 
-def test_older_backups_may_be_left_out_of_the_catalogue():
+def test_older_backups_may_be_left_out_of_the_catalog():
     whole = bank(volumesLeftOut=0)
     assert len(volumes_in_catalog(cluster_with(1), whole, None)) == 1
     assert catalog_warnings(whole, newest_only=True) == []
@@ -40,7 +40,7 @@ def test_older_backups_may_be_left_out_of_the_catalogue():
 
 
 @pytest.mark.parametrize("catalog", [{}, {"volumesLeftOut": 1}], ids=["an earlier operator", "one volume"])
-def test_a_catalogue_that_may_lack_volumes_is_refused(catalog):
+def test_a_catalog_that_may_lack_volumes_is_refused(catalog):
     with pytest.raises(InvalidSpec, match="may lack volumes"):
         volumes_in_catalog(cluster_with(1), bank(**catalog), None)
     assert catalog_warnings(bank(**catalog), newest_only=True)

@@ -97,9 +97,9 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
     )
     pinned = planned.noting(lost_warnings(Lookup(spec, planned.backup), [lost, *others])).body["spec"]
     warnings = VolumeRestoreSpec.read(pinned, "spec").to_request(backup_id(0), "main").warnings
-    memory = run(RestoreSimulation(warnings=warnings)).stored.record.memory
-    assert len(warnings) == 2 and memory.resolved.warnings == warnings
-    assert "one is gone" in memory.outcome.message and "one is damaged" in memory.outcome.message
+    state = run(RestoreSimulation(warnings=warnings)).stored.record.state
+    assert len(warnings) == 2 and state.resolved.warnings == warnings
+    assert "one is gone" in state.outcome.message and "one is damaged" in state.outcome.message
     changed = with_fields("VolumeRestore", pinned, [("source.bank.backupID", backup_id(1))])
     assert "warnings" not in changed["source"]["bank"]
 
@@ -131,8 +131,8 @@ def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, name
         assert samples.backup_id("db", age) in warning and "add --bank new" in warning
 
 
-@pytest.mark.parametrize("claims", [["shop/data", "blog/data"], ["data", "blog/data"]])
-def test_claims_of_two_namespaces_do_not_race_for_one_name(claims):
-    arguments = UserRestoreRequest(pvc=claims)
-    with pytest.raises(InvalidSpec, match=f"{claims[0]} and blog/data.*--to-pvc"):
+@pytest.mark.parametrize("pvcs", [["shop/data", "blog/data"], ["data", "blog/data"]])
+def test_pvcs_of_two_namespaces_do_not_race_for_one_name(pvcs):
+    arguments = UserRestoreRequest(pvc=pvcs)
+    with pytest.raises(InvalidSpec, match=f"{pvcs[0]} and blog/data.*--to-pvc"):
         restore_specs(arguments, "main", {}, "team")

@@ -166,7 +166,7 @@ def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
     assert choose_server_set(run(1), "db", BackupSelector(as_of=START + timedelta(1.5)), among=[locked])[1] == []
 
 
-def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
+def test_a_backup_that_the_catalog_lacks_is_named_in_the_plan():
     def check(specs):
         return {label: RestoreCheck(spec=spec, cloud="", backup=run(2)[1]) for label, spec in specs.items()}
 

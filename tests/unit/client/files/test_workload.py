@@ -49,7 +49,7 @@ def test_a_user_that_only_the_image_names_is_asked_for(kube):
 
 
 @pytest.mark.parametrize(
-    ("collection", "spec"),
+    ("gc", "spec"),
     [
         (
             "apps/v1/namespaces/team/statefulsets",
@@ -69,6 +69,6 @@ def test_a_user_that_only_the_image_names_is_asked_for(kube):
         ),
     ],
 )
-def test_a_workload_without_pods_has_a_template(kube, collection, spec):
-    kube.put(f"/apis/{collection}/db", {"metadata": {"name": "db"}, "spec": spec})
+def test_a_workload_without_pods_has_a_template(kube, gc, spec):
+    kube.put(f"/apis/{gc}/db", {"metadata": {"name": "db"}, "spec": spec})
     assert (find(kube).user, find(kube, "disk-web-1").user) == (User(7, 7), None)

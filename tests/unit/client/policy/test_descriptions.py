@@ -62,10 +62,10 @@ def test_the_manager_of_a_policy(metadata, manager):
     assert manager_of({"metadata": metadata}) == manager
 
 
-def labels_for(selector, templates, claims):
+def labels_for(selector, templates, pvcs):
     templates = [{"metadata": {"name": name, "labels": labels}} for name, labels in templates.items()]
     spec = {"selector": {"matchLabels": selector}, "volumeClaimTemplates": templates}
-    return exact_labels({"metadata": {"name": "db"}, "spec": spec}, claims, "team")
+    return exact_labels({"metadata": {"name": "db"}, "spec": spec}, pvcs, "team")
 
 
 def test_labels_of_a_template_are_used_only_where_they_are_needed():
@@ -77,7 +77,7 @@ def test_labels_of_a_template_are_used_only_where_they_are_needed():
 
 
 @pytest.mark.parametrize(
-    ("selector", "templates", "claims", "said"),
+    ("selector", "templates", "pvcs", "said"),
     [
         (APP, {}, {}, "no volumeClaimTemplates"),
         (None, {"data": APP, "wal": ROLE}, {}, "no common label"),
@@ -85,6 +85,6 @@ def test_labels_of_a_template_are_used_only_where_they_are_needed():
         (APP, {"data": None}, {"data-db-0": APP, "cache": APP}, "other PVCs: cache"),
     ],
 )
-def test_labels_that_select_too_much_or_too_little_are_refused(selector, templates, claims, said):
+def test_labels_that_select_too_much_or_too_little_are_refused(selector, templates, pvcs, said):
     with pytest.raises(InvalidSpec, match=said):
-        labels_for(selector, templates, claims)
+        labels_for(selector, templates, pvcs)

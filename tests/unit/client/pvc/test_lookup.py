@@ -22,14 +22,14 @@ A, B = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11", "1a2b3c4d-6d3e-4a52-9d6c-0a4e5b1f
 HOUR = 3600
 
 
-def planned(claim, second, run, site="a"):
+def planned(pvc, second, run, site="a"):
     at = (START + timedelta(seconds=second)).isoformat()
     status = {
         "conditions": [{"type": "Ready", "status": "True"}],
-        "resolved": {"site": site, "backupID": f"{claim}@{second}", "snapshotTime": at},
+        "resolved": {"site": site, "backupID": f"{pvc}@{second}", "snapshotTime": at},
         "plan": {"run": run},
     }
-    return PlannedRestore(claim, {}).with_check(
+    return PlannedRestore(pvc, {}).with_check(
         read_check({"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
     )
 
@@ -62,7 +62,7 @@ def test_a_retried_backup_does_not_complete_the_run_of_its_command():
         ({"replicas": 2, "ordinals": {"start": 2}}, "0 2 3 10", "0 10"),
     ],
 )
-def test_the_claims_of_a_stateful_set(spec, names, idle):
+def test_the_pvcs_of_a_stateful_set(spec, names, idle):
     found = {"metadata": {"name": "db"}, "spec": {**spec, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}
     others = ["data-db-extra-0", "data-db-1-0", "data-db-01", "data-db-", "wal-db-0", "data-db"]
     selected = pvcs_of_stateful_set(found, ["data-db-10", "data-db-0", "data-db-2", *others])
@@ -78,21 +78,21 @@ def test_a_template_that_asks_for_more_than_the_restored_volume_is_refused():
         require_template_size(selected, {"data-db-0": 1})
 
 
-def point(volume, claim="", **more):
-    tags = dict(zip((lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG), claim.split("/"), strict=False))
-    return Backup(key=PointKey("a", f"of-{volume}", volume), at=START, tags=tags if claim else {}, **more)
+def point(volume, pvc="", **more):
+    tags = dict(zip((lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG), pvc.split("/"), strict=False))
+    return Backup(key=PointKey("a", f"of-{volume}", volume), at=START, tags=tags if pvc else {}, **more)
 
 
-def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
+def test_each_pvc_of_a_bank_counts_once_under_its_new_namespace():
     locked = point("7", unreadable=UnreadableBackup("BankKeyMissing", "no key"))
-    claims = ("shop/data", "shop/data", "new/data", "blog/files", "wiki/files", "")
-    points = [*(point(str(number), each) for number, each in enumerate(claims)), locked, point("8", "a/Not A Name")]
+    pvcs = ("shop/data", "shop/data", "new/data", "blog/files", "wiki/files", "")
+    points = [*(point(str(number), each) for number, each in enumerate(pvcs)), locked, point("8", "a/Not A Name")]
     found = find_bank_pvcs(points, {"shop": "new", "blog": "web", "wiki": "web"})
-    assert found.claims == {"new": {"data": ["shop"]}, "web": {"files": ["blog", "wiki"]}}
-    assert {each.key.volume_id for each in found.without_claim} == {"5", "8"} and found.unreadable == [locked]
+    assert found.pvcs == {"new": {"data": ["shop"]}, "web": {"files": ["blog", "wiki"]}}
+    assert {each.key.volume_id for each in found.without_pvc} == {"5", "8"} and found.unreadable == [locked]
 
 
-def test_a_retained_volume_alone_does_not_prove_its_claim():
+def test_a_retained_volume_alone_does_not_prove_its_pvc():
     def retained(name):
         metadata = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: name}
         return Backup(key=PointKey("a", "1", name), at=START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
@@ -102,7 +102,7 @@ def test_a_retained_volume_alone_does_not_prove_its_claim():
     }
 
 
-def test_old_claims_are_pointed_out():
+def test_old_pvcs_are_pointed_out():
     plans = [
         planned("gone", 0, "db/0"),
         planned("data", 99 * HOUR, "db/9"),

@@ -67,7 +67,7 @@ def site():
 
 
 @pytest.mark.parametrize("stored", [{}, {"fixed_addresses": None}])
-def test_servers_do_not_swap_their_addresses_and_ask_for_no_floating_one(site, stored):
+def test_servers_do_not_rollback_their_addresses_and_ask_for_no_floating_one(site, stored):
     results = site.build(site.lose("db", "10.0.0.2", **stored), site.lose("web", "10.0.0.1", **stored))
     assert list(map(site.addresses, results)) == [["10.0.0.2"], ["10.0.0.1"]]
     assert [each["description"] for each in site.neutron.ports.values()] == ["", ""]

@@ -204,7 +204,7 @@ def test_after_a_failover_the_user_chooses_the_site():
     assert "new at b" in catalog(rows).select("a").servers[0].server_set.of_choice[0].message
 
 
-def test_a_backup_without_its_key_is_never_passed_over():
+def test_a_backup_without_its_key_is_never_skipped():
     locked = UnreadableBackup("BankKeyWrong", "configure key 12")
     rows = DB + backup("web", 0) + single("db", 1, unreadable=locked) + single("unknown", -1, unreadable=locked)
     assert summary(catalog(rows).select("a")) == "db h0 refused, web h0"

@@ -65,7 +65,7 @@ def parent(fault="", **status):
 
 VALID = bank(lastValidationTime=ago(0.05))
 OWN = policy({"db": 2}), backup("db", 2)
-TEAM = team_bank(verdict("db"), validated_hours=0.05), team_policy({"db": 2}), made("db", 2, claim="db")
+TEAM = team_bank(verdict("db"), validated_hours=0.05), team_policy({"db": 2}), made("db", 2, pvc="db")
 WRONG_KEY = "BankCredentialsRefused"
 DOUBTS = {
     "nothing": ("Protected", operator(1)),
@@ -211,7 +211,7 @@ def test_every_pvc_has_an_entry():
     found = overview(
         *TEAM,
         skipped,
-        made("old", 9, claim="deleted"),
+        made("old", 9, pvc="deleted"),
         *bound("db"),
         *bound("x", namespace="ci"),
         *bound("unseen", namespace="new"),
@@ -237,7 +237,7 @@ def test_every_pvc_has_an_entry():
 
 
 def test_without_persistent_volumes_a_pvc_gets_its_volume_from_its_backups_or_is_unknown():
-    objects = bank(), policy({"db": 2}), made("db", 2, claim="db")
+    objects = bank(), policy({"db": 2}), made("db", 2, pvc="db")
     found = overview(*objects, pvc("db", "1"), pvc("static", "x"), pvc("fresh", "shop-fresh"))
     assert verdicts(found) == [("shop/db", "Protected"), ("shop/fresh", "NoBackup"), ("shop/static", "Unknown")]
 

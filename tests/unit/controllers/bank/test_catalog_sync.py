@@ -25,7 +25,7 @@ from tests.fakes.backups import NOW, SITE, VOLUME
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.kube_objects import KubeObjects
-from tests.fakes.many_backups import BANK_ID, numbered, numbered_id, seal_body, seal_one
+from tests.fakes.many_backups import BANK_ID, commit_one, commit_record_body, numbered, numbered_id
 from tests.fakes.object_store import MemoryStore
 
 KEY = Key(BACKUP_BANK, "team", "main", "uid-1")
@@ -51,7 +51,7 @@ class SyncedBank:
             write_if_worth_it=lambda raw, status: self.status.update(status),
         )
         self.errors = self.context.errors
-        self.catalogue = CatalogSync(self.context)
+        self.catalog = CatalogSync(self.context)
 
     @property
     def said(self) -> list[str]:
@@ -68,13 +68,13 @@ class SyncedBank:
 
     def run(self) -> float | None:
         raw = {"metadata": {"generation": self.generation}}
-        return self.catalogue.sync(self.key, raw, self.spec, self.before())
+        return self.catalog.sync(self.key, raw, self.spec, self.before())
 
     def before(self) -> BackupBankStatus:
         return BackupBankStatus.read(self.status, "status")
 
     def due(self) -> float | None:
-        return self.catalogue.due_seconds(self.spec, self.before(), self.generation)
+        return self.catalog.due_seconds(self.spec, self.before(), self.generation)
 
     def sync(self) -> dict[str, Any]:
         """Slices until nothing is left; what is told then, without times."""
@@ -100,7 +100,7 @@ def wanted(*numbers: int, bank: str = "main") -> set[str]:
 def test_the_newest_are_mirrored_and_a_second_sync_reads_nothing() -> None:
     house = SyncedBank(maxEntries=3)
     for number in range(5):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     assert house.sync() == {"observedGeneration": 1, "backups": 5, "volumes": 1, "recoveryPoints": 3, "leftOut": 2}
     assert house.names() == wanted(2, 3, 4)
     made = house.api.objects[point_name("main", numbered(4))]
@@ -121,7 +121,7 @@ def with_a_quiet_volume(**catalog: Any) -> SyncedBank:
     """The backups 1 to 3 are of a volume that has had none since."""
     house = SyncedBank(**catalog)
     for number in range(1, 10):
-        seal_one(house.store, numbered(number, volume_id=OTHER_VOLUME if number <= 3 else VOLUME))
+        commit_one(house.store, numbered(number, volume_id=OTHER_VOLUME if number <= 3 else VOLUME))
     return house
 
 
@@ -134,7 +134,7 @@ def test_the_newest_readable_backup_of_every_volume_is_mirrored_beyond_the_limit
     told = house.sync()
     assert house.names() == wanted(8, 9) | of_quiet_volume(3)
     assert (told["volumes"], told["leftOut"], house.status["catalog"]["volumesLeftOut"]) == (2, 6, 0)
-    seal_body(house.store, numbered(4, volume_id=OTHER_VOLUME), b"{")
+    commit_record_body(house.store, numbered(4, volume_id=OTHER_VOLUME), b"{")
     house.sync()
     assert house.names() == wanted(8, 9) | of_quiet_volume(3, 4)
     house.api.requests.clear()
@@ -152,7 +152,7 @@ def test_the_status_counts_the_volumes_that_are_not_shown(catalog: dict[str, Any
 def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() -> None:
     house = SyncedBank()
     for number in (1, 2, 3):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     house.sync()
     house.store.put(layout.tombstone(SITE, numbered_id(2)), Tombstone(VOLUME).dump())
     house.store.delete_many([layout.commit_record(SITE, numbered_id(3), VOLUME)])
@@ -166,7 +166,7 @@ def test_two_bank_objects_over_one_bank_have_their_own() -> None:
     one = SyncedBank(api=api)
     two = SyncedBank(Key(BACKUP_BANK, "team", "second", "uid-2"), api)
     two.store = one.store
-    seal_one(one.store, numbered(1))
+    commit_one(one.store, numbered(1))
     for house in (one, two, one, two):
         house.sync()
     assert set(api.objects) == wanted(1) | wanted(1, bank="second")
@@ -179,8 +179,8 @@ def test_two_bank_objects_over_one_bank_have_their_own() -> None:
 
 def test_what_is_not_ours_is_never_touched() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
-    seal_one(house.store, numbered(2))
+    commit_one(house.store, numbered(1))
+    commit_one(house.store, numbered(2))
     labels = {"cinderbank.io/bank": "main"}
     other = {"kind": "BackupBank", "name": "main", "uid": "the-bank-that-was-before"}
     name = point_name("main", numbered(1))
@@ -199,7 +199,7 @@ def test_what_is_not_ours_is_never_touched() -> None:
 
 def test_one_that_names_another_backup_is_made_anew() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     house.sync()
     name = point_name("main", numbered(1))
     house.api.objects[name]["spec"]["site"] = "evil"
@@ -210,7 +210,7 @@ def test_one_that_names_another_backup_is_made_anew() -> None:
 def test_one_without_a_status_gets_it() -> None:
     """Killed between the two requests that make it."""
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     house.sync()
     name = point_name("main", numbered(1))
     del house.api.objects[name]["status"]
@@ -222,7 +222,7 @@ def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
     house = SyncedBank()
     count = 2 * MAX_SLICE_BACKUPS + 10
     for number in range(count):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     house.clock.advance(3600)
     assert house.run() == 1.0
     assert house.told()["pending"] == MAX_SLICE_BACKUPS + 10
@@ -236,11 +236,11 @@ def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
 
 def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     house = SyncedBank(maxEntries=250)
-    sealed = CommitRecord("OK", f"sha256:{'0' * 64}", 4096, 0).dump()
+    committed = CommitRecord("OK", f"sha256:{'0' * 64}", 4096, 0).dump()
     for number in range(9_750):
-        house.store.put(layout.commit_record(SITE, numbered_id(number), VOLUME), sealed)
+        house.store.put(layout.commit_record(SITE, numbered_id(number), VOLUME), committed)
     for number in range(9_750, 10_000):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     house.store.requests.clear()
     told = house.sync()
     assert (told["backups"], told["recoveryPoints"], told["leftOut"]) == (10_000, 250, 9_750)
@@ -256,10 +256,10 @@ def test_one_id_at_two_sites_and_of_two_volumes_hides_nothing() -> None:
     house = SyncedBank()
     honest = numbered(1, "site-m")
     copies = [numbered(1, "site-a"), numbered(1, "site-m", OTHER_VOLUME), numbered(1, "site-z")]
-    seal_one(house.store, honest)
+    commit_one(house.store, honest)
     manifest = layout.manifest(honest.site, honest.backup_id, honest.volume_id)
     for key in copies:
-        seal_body(house.store, key, house.store.objects[manifest])
+        commit_record_body(house.store, key, house.store.objects[manifest])
     told = house.sync()
     assert (told["recoveryPoints"], told["unreadable"]) == (4, 3)
     ready = house.api.objects[point_name("main", honest)]["status"]["conditions"][0]
@@ -269,7 +269,7 @@ def test_one_id_at_two_sites_and_of_two_volumes_hides_nothing() -> None:
 def test_a_slow_bank_ends_its_slice_early_and_goes_on() -> None:
     house = SyncedBank()
     for number in range(5):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     house.store.before_request = lambda count, verb, key: house.clock.advance(30 if verb == "GET" else 0)
     house.run()
     assert house.told()["pending"] == 4
@@ -280,7 +280,7 @@ def test_tags_choose_and_what_they_leave_out_is_read_once() -> None:
     house = SyncedBank(maxEntries=2, selector={"tags": {"app": "db"}})
     for number in range(9):
         tags = {"app": "db" if number % 3 == 0 else "web", "other": "x"}
-        seal_one(house.store, numbered(number), tags=tags)
+        commit_one(house.store, numbered(number), tags=tags)
     told = house.sync()
     assert house.names() == wanted(3, 6)
     assert (told["recoveryPoints"], told["leftOut"]) == (2, 3)
@@ -294,11 +294,11 @@ def test_tags_choose_and_what_they_leave_out_is_read_once() -> None:
     assert house.names() == wanted(7, 8)
 
 
-def test_more_to_pass_over_than_is_remembered_ends_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_more_to_skip_than_is_remembered_ends_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MAX_SKIPPED", 5)
     house = SyncedBank(selector={"tags": {"app": "db"}})
     for number in range(MAX_SLICE_BACKUPS + 20):
-        seal_one(house.store, numbered(number), tags={"app": "web" if number else "db"})
+        commit_one(house.store, numbered(number), tags={"app": "web" if number else "db"})
     told = house.sync()
     assert house.due() != 0.0
     assert "pending" not in told
@@ -306,10 +306,10 @@ def test_more_to_pass_over_than_is_remembered_ends_all_the_same(monkeypatch: pyt
     assert "recoveryPoints" not in told  # the one that would fit is behind too many others
 
 
-def test_a_void_seal_makes_room_for_an_older_backup() -> None:
+def test_a_void_commit_record_makes_space_for_an_older_backup() -> None:
     house = SyncedBank(maxEntries=2)
-    seal_one(house.store, numbered(1))
-    seal_one(house.store, numbered(2))
+    commit_one(house.store, numbered(1))
+    commit_one(house.store, numbered(2))
     void = CommitRecord("VOID", f"sha256:{'0' * 64}", 0, 0).dump()
     house.store.put(layout.commit_record(SITE, numbered_id(3), VOLUME), void)
     told = house.sync()
@@ -320,15 +320,15 @@ def test_a_void_seal_makes_room_for_an_older_backup() -> None:
 def test_what_can_not_be_read_is_told_and_read_again_until_it_can() -> None:
     house = SyncedBank()
     for number in range(60):
-        seal_body(house.store, numbered(number), b"{")
-    seal_one(house.store, numbered(100))
+        commit_record_body(house.store, numbered(number), b"{")
+    commit_one(house.store, numbered(100))
     told = house.sync()
     assert (told["recoveryPoints"], told["unreadable"]) == (61, 60)
     assert house.errors == ["DataCorrupt"] * 60
     point = house.api.objects[point_name("main", numbered(1))]
     assert point["status"]["conditions"][0]["reason"] == "DataCorrupt"
     for number in range(60):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
     house.clock.advance(3600)
     house.run()
     assert house.told()["unreadable"] == 10
@@ -341,7 +341,7 @@ def test_what_can_not_be_read_is_told_and_read_again_until_it_can() -> None:
 def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
     house = SyncedBank()
     for number in range(80):
-        seal_body(house.store, numbered(number), b"{")
+        commit_record_body(house.store, numbered(number), b"{")
     house.sync()
     looked: set[str] = set()
     for _ in range(2):
@@ -357,7 +357,7 @@ def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
 
 def test_damage_that_a_check_found_and_that_was_mended() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     house.sync()
     ready = house.api.objects[point_name("main", numbered(1))]["status"]["conditions"][0]
     assert ready["status"] == "True"
@@ -375,7 +375,7 @@ def test_damage_that_a_check_found_and_that_was_mended() -> None:
 
 def test_an_outage_is_told_once_and_changes_nothing() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     house.sync()
     for _ in range(2):
         house.clock.advance(3600)
@@ -389,7 +389,7 @@ def test_an_outage_is_told_once_and_changes_nothing() -> None:
     assert "reason" not in house.sync()
 
 
-def test_a_bug_of_ours_is_an_outage_of_the_catalogue_only() -> None:
+def test_a_bug_of_ours_is_an_outage_of_the_catalog_only() -> None:
     house = SyncedBank()
     house.store.fail_next("LIST", ZeroDivisionError())
     house.run()
@@ -411,7 +411,7 @@ def test_when_it_is_due() -> None:
 def test_a_finalizer_of_somebody_elses_leaves_nothing_pending() -> None:
     house = SyncedBank(maxEntries=1)
     for number in (1, 2):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
         house.sync()
     [name] = house.names()
     house.api.objects[name]["metadata"]["deletionTimestamp"] = "2026-11-22T20:00:00Z"
@@ -429,7 +429,7 @@ def test_a_finalizer_of_somebody_elses_leaves_nothing_pending() -> None:
 
 def test_a_bank_that_is_too_slow_to_list_gives_the_turn_back() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     house.store.after_request = lambda count, verb, key: house.clock.advance(20 if verb == "LIST" else 0)
     assert house.run() == pytest.approx(60 - 40, abs=1)
     assert house.told()["reason"] == "BankTooSlow"
@@ -442,7 +442,7 @@ def test_a_bank_that_is_too_slow_to_list_gives_the_turn_back() -> None:
 def test_unreadable_ones_are_tried_again_as_long_as_the_slice_lasts() -> None:
     house = SyncedBank()
     for number in range(5):
-        seal_body(house.store, numbered(number), b"{")
+        commit_record_body(house.store, numbered(number), b"{")
     house.sync()
     house.store.requests.clear()
     house.store.after_request = lambda count, verb, key: house.clock.advance(15 if key.endswith("/manifest") else 0)
@@ -455,7 +455,7 @@ def test_unreadable_ones_are_tried_again_as_long_as_the_slice_lasts() -> None:
 
 def test_one_slice_at_once() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     second: list[float | None] = []
 
     def nested(count: int, verb: str, key: str) -> None:
@@ -484,9 +484,9 @@ def test_a_slow_store_delays_no_other_namespace() -> None:
 
 def test_a_bank_that_goes_is_forgotten() -> None:
     house = SyncedBank(selector={"tags": {"app": "db"}})
-    seal_one(house.store, numbered(1), tags={})
+    commit_one(house.store, numbered(1), tags={})
     house.sync()
-    house.catalogue.forget(KEY)
+    house.catalog.forget(KEY)
     house.store.requests.clear()
     house.sync()
     assert layout.commit_record(SITE, numbered_id(1), VOLUME) in {key for _, key in house.store.requests}
@@ -495,9 +495,9 @@ def test_a_bank_that_goes_is_forgotten() -> None:
 @pytest.mark.parametrize("field", ["uid", "resourceVersion"])
 def test_an_object_that_changes_meanwhile_is_left_to_the_next_sync(field: str) -> None:
     house = SyncedBank()
-    seal_body(house.store, numbered(1), b"{")
+    commit_record_body(house.store, numbered(1), b"{")
     house.sync()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
     [raw] = house.api.objects.values()
     changed = {**raw, "metadata": {**raw["metadata"], field: "another"}}
     house.api.get = lambda path: changed  # type: ignore[method-assign]
@@ -508,8 +508,8 @@ def test_an_object_that_changes_meanwhile_is_left_to_the_next_sync(field: str) -
 
 def test_one_that_the_api_server_refuses_does_not_stop_the_others() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
-    seal_one(house.store, numbered(2), volume_name="poison")
+    commit_one(house.store, numbered(1))
+    commit_one(house.store, numbered(2), volume_name="poison")
     real = house.api.apply
 
     def apply(path: str, body: Any, field_manager: str) -> Any:
@@ -526,7 +526,7 @@ def test_one_that_the_api_server_refuses_does_not_stop_the_others() -> None:
 
 def test_refusals_of_the_api_server_are_told() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
 
     def refuse(*arguments: object) -> Any:
         raise Unavailable("away", reason="KubernetesUnavailable")
@@ -538,7 +538,7 @@ def test_refusals_of_the_api_server_are_told() -> None:
 
 def test_a_list_whose_beginning_the_api_server_has_forgotten_is_begun_again() -> None:
     house = SyncedBank()
-    seal_one(house.store, numbered(1))
+    commit_one(house.store, numbered(1))
 
     def expired(*arguments: object) -> Any:
         raise SourceGone("410: the continue parameter is too old", status_code=410)

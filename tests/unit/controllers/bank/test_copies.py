@@ -34,7 +34,7 @@ from tests.fakes.backups import SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.copies import Pair, read_all
-from tests.unit.bank.test_upgrade import FIRST_TOMB
+from tests.unit.bank.test_upgrade import FIRST_TOMBSTONE
 
 CONTENT = sample("trz")
 OLD, MIDDLE, NEW = (BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9X{digit}") for digit in "ABC")
@@ -421,16 +421,18 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
 
 
 @pytest.mark.parametrize("left", ["a tomb without a cause", "a VOID seal", "a VOID and a second seal"])
-def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lost_seal(left: str) -> None:
+def test_no_copy_goes_by_a_tombstone_that_the_first_release_may_have_written_for_a_lost_commit_record(
+    left: str,
+) -> None:
     house = CopyingBank(OLD)
     house.settle()
-    store, seal = house.banks.source, layout.commit_record(SITE, OLD, VOLUME)
+    store, commit_record = house.banks.source, layout.commit_record(SITE, OLD, VOLUME)
     if left != "a VOID and a second seal":
-        store.delete_many([seal, layout.second_copy(seal)])
+        store.delete_many([commit_record, layout.second_copy(commit_record)])
     if left == "a tomb without a cause":
-        store.put(layout.tombstone(SITE, OLD), FIRST_TOMB.read_bytes())
+        store.put(layout.tombstone(SITE, OLD), FIRST_TOMBSTONE.read_bytes())
     else:
-        store.put(seal, VOID_RECORD.dump())
+        store.put(commit_record, VOID_RECORD.dump())
         store.put(
             layout.tombstone(SITE, OLD), Tombstone(VOLUME, TombstoneCause.DELETED).dump()
         )  # as maintenance rewrites it
@@ -538,7 +540,7 @@ def test_a_copy_that_was_found_damaged_is_made_again() -> None:
     house.restart()
     house.settle()
     first, second = (house.banks.bank_b().find_chunks(SITE, each.copy_id) for each in house.started)
-    assert (first.is_whole, second.is_whole) == (False, True)
+    assert (first.is_intact, second.is_intact) == (False, True)
 
 
 def test_the_status_says_why_the_pod_of_a_copy_does_not_start() -> None:

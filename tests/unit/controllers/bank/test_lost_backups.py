@@ -18,7 +18,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.model import parse_duration
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock
-from tests.fakes.many_backups import numbered, seal_one
+from tests.fakes.many_backups import commit_one, numbered
 from tests.fakes.s3_server import error, on
 from tests.unit.test_one_backup import cluster, store  # noqa: F401
 
@@ -37,7 +37,7 @@ class BankWithOneBackup:
         api.objects[BANK]["metadata"]["uid"] = VOLUME  # it signs with a UUID
         self.bank, self.banks = back_up(self.store, sample("trs")), BankReconciler(context)
         self.completed("db", BACKUP)
-        self.tick()
+        self.reconcile()
         self.sync()
         self.whole = dict(self.store.objects)
 
@@ -47,7 +47,7 @@ class BankWithOneBackup:
         status = {"phase": "Completed", "backupID": backup_id, "site": SITE, "outcome": outcome | {"final": True}}
         self.context.inventory.see(self.api.add(VOLUME_BACKUP, name, spec, **status))
 
-    def tick(self, path=PATH, reconciler=BackupReconciler):
+    def reconcile(self, path=PATH, reconciler=BackupReconciler):
         for _ in range(8):
             if raw := self.api.get(path):
                 reconciler(self.context).reconcile(key_of(raw), raw)
@@ -93,12 +93,12 @@ HARMS = {"deleted": "BackupGone", "expired": "BackupGone", "emptied": "BankGone"
 
 
 @pytest.mark.parametrize("how", HARMS)
-def test_a_loss_is_shown_outlasts_a_tick_and_ends_when_the_backup_is_back(house, how):
+def test_a_loss_is_shown_outlasts_a_reconciliation_and_ends_when_the_backup_is_back(house, how):
     assert house.shown() == READY
     house.harm(how)
     assert house.sync() == ("False", HARMS[how])
     house.api.merge_patch(PATH, {"spec": {"hold": True}})
-    house.tick()
+    house.reconcile()
     assert house.api.get(PATH)["status"]["observedGeneration"] == 2
     assert house.shown() == ("False", HARMS[how])
     house.store.objects |= house.whole
@@ -114,7 +114,7 @@ def test_the_object_of_a_lost_backup_can_be_deleted(house, how):
     house.sync()
     house.api.delete(PATH, house.api.get(PATH)["metadata"]["uid"])
     assert PATH in house.api.objects
-    house.tick()
+    house.reconcile()
     assert PATH not in house.api.objects
 
 
@@ -123,11 +123,11 @@ def test_a_restore_by_reference_says_what_is_wrong(house, how, words):
     house.harm(how)
     house.sync()
     house.api.add(VOLUME_RESTORE, "back", {"source": {"backupRef": {"name": "db"}}, **CLOUD})
-    house.tick(path := object_path(VOLUME_RESTORE, "team", "back"), RestoreReconciler)
+    house.reconcile(path := object_path(VOLUME_RESTORE, "team", "back"), RestoreReconciler)
     assert words in house.api.get(path)["status"]["lastError"]["message"]
 
 
-def test_a_suspended_catalogue_hides_no_loss_and_a_seal_alone_ends_none(house):
+def test_a_suspended_catalog_hides_no_loss_and_a_commit_record_alone_ends_none(house):
     house.api.merge_patch(BANK, {"spec": {"catalog": {"suspend": True}}})
     house.harm("expired")
     assert house.sync() == ("False", "BackupGone")
@@ -158,7 +158,7 @@ def test_resting_objects_cost_no_request_and_many_losses_are_shown_in_slices(hou
         return seconds, len(house.server.requests), len(house.api.writes)
 
     for number in range(MAX_SLICE_BACKUPS + 9):
-        seal_one(house.store, numbered(number))
+        commit_one(house.store, numbered(number))
         house.completed(f"db-{number}", numbered(number).backup_id)
     losses = LossDetector(house.context)
     assert [follow(losses) for _ in range(2)] == [(600, 4, 0), (600, 0, 0)]

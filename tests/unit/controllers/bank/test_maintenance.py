@@ -213,7 +213,7 @@ def test_a_check_that_is_at_work_is_not_overtaken() -> None:
     assert len(kube.names(CHECKS)) == 1
 
 
-def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
+def test_the_status_says_why_the_pod_of_a_gc_does_not_start() -> None:
     house = MaintainedBank()
     house.collections.facts = JobRunning(None, waiting="exceeded quota")
     house.run()
@@ -223,7 +223,7 @@ def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
     assert "refusedReason" not in house.status["maintenance"]
 
 
-def test_the_status_says_why_the_job_of_a_collection_is_refused() -> None:
+def test_the_status_says_why_the_job_of_a_gc_is_refused() -> None:
     house = MaintainedBank()
     house.collections.error = Unavailable("exceeded quota: count/jobs.batch", reason="JobRefused")
     with pytest.raises(Unavailable):

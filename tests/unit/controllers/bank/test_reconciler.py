@@ -210,14 +210,14 @@ def test_we_sign_as_our_cluster_or_as_the_backup_bank(answers: list[Any], signed
 class ForEver(CatalogSync):
     """A catalogue that always has work, of which only its turns are counted."""
 
-    def __init__(self, turns: list[str], due: float | None) -> None:
-        self._turns, self._due = turns, due
+    def __init__(self, sequence: list[str], due: float | None) -> None:
+        self._sequence, self._due = sequence, due
 
     def due_seconds(self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request="") -> float | None:
         return self._due
 
     def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
-        self._turns.append("catalogue")
+        self._sequence.append("catalogue")
         return self._due
 
 
@@ -242,19 +242,19 @@ def test_a_full_store_is_maintained() -> None:
 
 
 @pytest.mark.parametrize(
-    ("maintenance_due", "turns"),
+    ("maintenance_due", "sequence"),
     [
         (0.0, ["catalogue", "maintenance", "catalogue", "maintenance"]),
         (3600.0, ["catalogue"] * 4),
         (None, ["catalogue"] * 4),
     ],
 )
-def test_a_catalogue_that_never_ends_starves_no_maintenance(maintenance_due: float | None, turns: list[str]) -> None:
+def test_a_catalog_that_never_ends_starves_no_maintenance(maintenance_due: float | None, sequence: list[str]) -> None:
     house, taken = ValidatedBank(), list[str]()
     house.run()
     house.clock.advance(-299)
     run_beside(house, taken, maintenance_due)
-    assert taken == turns
+    assert taken == sequence
 
 
 def run_beside(house: ValidatedBank, taken: list[str], maintenance_due: float | None) -> None:

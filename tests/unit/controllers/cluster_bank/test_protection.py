@@ -15,7 +15,7 @@ from cinderbank.controllers.cluster_bank.protection import (
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.restorable import RestorablePoint
 from cinderbank.policy.schedule import RunRules, parse_schedule
-from cinderbank.policy.volume_selection import ChildState, last_by_volume, newest_good_backups
+from cinderbank.policy.volume_selection import PolicyBackupState, last_by_volume, newest_good_backups
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume_id
 
@@ -44,9 +44,9 @@ CASES = {
     "too old": (PVC, [policy(child(8))], "TooOld"),
     "without an RPO, one run is missed": (PVC, [policy(child(9), objective=Objective(None, DAILY))], None),
     "without an RPO, two are": (PVC, [policy(child(7), objective=Objective(None, DAILY))], "TooOld"),
-    "a failure after a recent backup": (PVC, [policy(child(9), child(9.5, ChildState.FAILED))], None),
-    "a failure after an old backup": (PVC, [policy(child(8), child(9.5, ChildState.FAILED))], "BackupsFailed"),
-    "lost from the bank": (PVC, [policy(child(9.5, ChildState.LOST))], "BackupsFailed"),
+    "a failure after a recent backup": (PVC, [policy(child(9), child(9.5, PolicyBackupState.FAILED))], None),
+    "a failure after an old backup": (PVC, [policy(child(8), child(9.5, PolicyBackupState.FAILED))], "BackupsFailed"),
+    "lost from the bank": (PVC, [policy(child(9.5, PolicyBackupState.LOST))], "BackupsFailed"),
     "a backup of another volume": (PVC, [policy(child(9, of=2))], "TooOld"),
     "a new PVC": (replace(PVC, bound_at=START + 9 * DAY), [policy()], "NoBackupYet"),
     "a broken bank": (PVC, [policy(child(9), is_bank_ready=False)], "BankNotReady"),

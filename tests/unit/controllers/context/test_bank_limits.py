@@ -74,8 +74,8 @@ def test_what_the_message_names_is_enough(limits: dict[str, int], chunk_size_mib
     require_enough_bandwidth(spec(limits, chunk_size_mib), slots)
 
 
-@pytest.mark.parametrize(("chunk_size_mib", "most"), [(1, 28), (4, 18), (16, 14)])
-def test_one_more_is_too_many(chunk_size_mib: int, most: int) -> None:
-    limits = {"bandwidthMiBPerSecond": 1, "concurrentTransfers": most + 1}
+@pytest.mark.parametrize(("chunk_size_mib", "maximum"), [(1, 28), (4, 18), (16, 14)])
+def test_one_more_is_too_many(chunk_size_mib: int, maximum: int) -> None:
+    limits = {"bandwidthMiBPerSecond": 1, "concurrentTransfers": maximum + 1}
     with pytest.raises(InvalidSpec):
         require_enough_bandwidth(spec(limits, chunk_size_mib), slots=64)

@@ -13,7 +13,7 @@ from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, BankFacts, NamedBackup, VolumeId
 from cinderbank.kube.objects import Key
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from tests.fakes.context import FakeContext
 
 BACKUP = "01JD0000000000000000000000"
@@ -40,10 +40,10 @@ def one_bank(facts: BankFacts, accepts_plain: bool = False) -> Any:
 @pytest.mark.parametrize(
     ("facts", "held"),
     [
-        (BankFacts(manifest=True, sealed=True), True),
-        (BankFacts(manifest=True, sealed=True, not_ours="it is not"), False),
-        (BankFacts(manifest=False, sealed=True), False),
-        (BankFacts(manifest=True, sealed=True, has_tombstone=True), False),
+        (BankFacts(manifest=True, committed=True), True),
+        (BankFacts(manifest=True, committed=True, not_ours="it is not"), False),
+        (BankFacts(manifest=False, committed=True), False),
+        (BankFacts(manifest=True, committed=True, has_tombstone=True), False),
         (BankFacts(intent=True, manifest=True), False),
     ],
 )
@@ -54,9 +54,9 @@ def test_what_counts_as_held_by_a_bank(facts: BankFacts, held: bool) -> None:
 @pytest.mark.parametrize(
     ("facts", "held"),
     [
-        (BankFacts(manifest=True, sealed=True, not_ours="plain"), True),
-        (BankFacts(manifest=False, sealed=True, not_ours="plain"), False),
-        (BankFacts(manifest=True, sealed=True, not_ours="x", not_ours_reason="DataCorrupt"), False),
+        (BankFacts(manifest=True, committed=True, not_ours="plain"), True),
+        (BankFacts(manifest=False, committed=True, not_ours="plain"), False),
+        (BankFacts(manifest=True, committed=True, not_ours="x", not_ours_reason="DataCorrupt"), False),
     ],
 )
 def test_those_from_before_the_key_are_held_where_they_may_be_read(facts: BankFacts, held: bool) -> None:
@@ -65,7 +65,7 @@ def test_those_from_before_the_key_are_held_where_they_may_be_read(facts: BankFa
 
 def test_of_one_that_can_not_be_read_nobody_says_that_it_is_held() -> None:
     wrong = InvalidSpec("another key", reason="BankKeyWrong")
-    facts = BankFacts(manifest=True, sealed=True, unreadable=wrong)
+    facts = BankFacts(manifest=True, committed=True, unreadable=wrong)
     with pytest.raises(InvalidSpec, match="another key"):
         holds_backup(one_bank(facts), "a", BackupId(BACKUP))
 
@@ -73,7 +73,7 @@ def test_of_one_that_can_not_be_read_nobody_says_that_it_is_held() -> None:
 def named_by_point(api: Api) -> NamedBackup:
     spec = {"source": {"recoveryPointRef": {"name": "db-1"}}, "cloudCredentialsRef": CLOUD}
     wish = VolumeRestoreSpec.read(spec, "spec")
-    return RestoreReconciler(FakeContext(api=api)).named("team", wish, RestoreMemory())
+    return RestoreReconciler(FakeContext(api=api)).named("team", wish, RestoreState())
 
 
 def test_a_recovery_point_names_backup_and_bank() -> None:

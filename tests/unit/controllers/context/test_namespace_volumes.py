@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from cinderbank.backup.flattening import with_source_parent
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.controllers.context.namespace_volumes import MAX_SNAPSHOTS_PER_VOLUME, NAMESPACE_TAG, NamespaceVolumes
 from cinderbank.errors import Conflict, ResourceFailed, SourceGone, Unavailable
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
@@ -112,7 +112,7 @@ def test_a_backup_notices_the_deletion_of_the_teams_own_snapshot_from_which_its_
     snapshot = volumes.cinder.create_snapshot("v", metadata={}, **NAMED)
     volumes.cinder.cloud.clock.advance(60)
     source = volumes.cinder.create_volume_from_snapshot(snapshot, metadata={}, **NAMED)
-    seen = backup_observed(memory=BackupMemory(source=source, transport=Transport.DEVICE))
+    seen = backup_observed(state=BackupState(source=source, transport=Transport.DEVICE))
     volumes.cinder.delete_snapshot(snapshot.id)
     parent = with_source_parent(seen, SimpleNamespace(cinder=volumes)).source_parent
     assert (parent.id, parent.status) == (snapshot.id, "deleting")

@@ -53,7 +53,7 @@ class NamespaceWithBackup:
         self.clients: Any = SimpleNamespace(
             cinder=FakeCinder(self.cloud), glance=FakeGlance(self.cloud), key_manager=FakeKeyManager(self.cloud),
             project="p-1", name="a", secret="Secret team/openstack", auth_url="", has_endpoint_overrides=False,
-            whereabouts="project one", origin="one",
+            location="project one", origin="one",
         )  # fmt: skip
         self.has_secrets = True
         self.counts: list[int] = []
@@ -194,31 +194,31 @@ def test_a_restored_volume_is_the_user_s(phase: str, drill: bool, is_kept: bool)
 @pytest.mark.parametrize(
     ("bound_to", "is_namespace_deleted", "stays"), [("", True, False), ("c-2", True, True), ("", False, True)]
 )
-def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
+def test_half_a_rollback_holds_no_pvc_and_reserves_nothing_for_a_later_namespace(
     bound_to: str, is_namespace_deleted: bool, stays: bool
 ) -> None:
     house, tag = NamespaceWithBackup(), {"cinderbank.io/restore-uid": "u-1"}
     house.cloud.add_volume("restored", metadata=tag)
-    claim, volume = pvc_path("team", "data"), persistent_volume_path("restored-u-1")
+    pvc, volume = pvc_path("team", "data"), persistent_volume_path("restored-u-1")
     about = {"namespace": "team", "name": "data", "uid": "c-1", "finalizers": ["cinderbank.io/swap"]}
-    house.kube.put(claim, {"metadata": about})
+    house.kube.put(pvc, {"metadata": about})
     reserved = {"claimRef": {"namespace": "team", "name": "data", "uid": bound_to}}
     house.kube.put(volume, {"metadata": {"name": "restored-u-1", "labels": tag}, "spec": reserved})
     if is_namespace_deleted:
         house.delete_namespace()
         house.has_secrets = True
-    swap = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
+    rollback = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
     house.left.keep(
         {
             "kind": "VolumeRestore",
             "metadata": {"namespace": "team", "name": "back", "uid": "u-1"},
             "spec": {"target": {"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": "old"}}},
-            "status": {"project": "p-1", "intents": [{"step": "volume"}], "swap": swap},
+            "status": {"project": "p-1", "intents": [{"step": "volume"}], "swap": rollback},
         }
     )
     house.left.clean()
     house.clock.advance(60)
-    assert house.kube.objects[claim]["metadata"]["finalizers"] == []
+    assert house.kube.objects[pvc]["metadata"]["finalizers"] == []
     assert (volume in house.kube.objects, "restored" in house.temporaries()) == (stays, stays)
 
 
@@ -304,13 +304,13 @@ def test_half_an_undo_leaves_the_kept_volume_to_no_later_namespace(is_namespace_
     if is_namespace_deleted:
         house.delete_namespace()
     target = {"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": "second"}}
-    swap = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
+    rollback = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
     house.left.keep(
         {
             "kind": "VolumeRestore",
             "metadata": {"namespace": "team", "name": "undo", "uid": "u-1"},
             "spec": {"source": {"undoRef": {"name": "back"}}, "target": target},
-            "status": {"swap": swap, "persistentVolumeClaim": {"name": "data", "persistentVolume": "first"}},
+            "status": {"swap": rollback, "persistentVolumeClaim": {"name": "data", "persistentVolume": "first"}},
         }
     )
     assert house.kube.objects[path]["spec"]["claimRef"].get("uid") == uid

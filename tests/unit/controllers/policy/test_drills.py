@@ -174,7 +174,7 @@ def test_a_drill_whose_field_is_pruned_is_deleted_and_says_which_crd_is_old(monk
     assert house.condition("Drilled") == ("False", "CRDOutdated")
     left = made[-1]
     house.kube.put(f"{API}/volumerestores/{left['metadata']['name']}", left)
-    house.tick()
+    house.reconcile()
     assert house.drills() == [], "what an interruption has left is deleted, too"
     assert house.condition("Drilled") == ("False", "CRDOutdated")
     monkeypatch.undo()

@@ -54,7 +54,7 @@ def test_a_selector_that_matches_far_more_is_told_and_what_was_protected_stays_s
     assert house.status["unprotected"]["count"] == 8
     assert of(house, 7) == 2 and "deletionTimestamp" in str(house.children()), "retention goes on"
     house.clock.advance(3 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
     house.change(maxVolumes=12, trigger="all of them")
     house.settle()
@@ -65,9 +65,9 @@ def test_a_selector_that_matches_far_more_is_told_and_what_was_protected_stays_s
 def test_a_thousand_volumes_are_no_slip() -> None:
     house = PolicyOperator()
     house.clouds.found = [volume(n) for n in range(1000)]
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("True", "OnSchedule")
     house.clouds.found.append(volume(1000))
     house.runs.objects._volumes._entries.clear()
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("False", "TooManyVolumes")

@@ -102,7 +102,7 @@ class PolicyOperator:
     def change(self, **spec: Any) -> None:
         self.kube.merge_patch(f"{POLICIES}/nightly", {"spec": spec})
 
-    def tick(self, name: str = "nightly") -> float | None:
+    def reconcile(self, name: str = "nightly") -> float | None:
         """As the watches and the queue do."""
         policies = self.kube.list_all(POLICIES)
         for raw in [*self.kube.list_all(BACKUPS), *self.drills(), *policies]:
@@ -110,14 +110,14 @@ class PolicyOperator:
         raw = self.policy(name)
         return self.runs.reconcile(key_of(raw), raw)
 
-    def settle(self, ticks: int = 50) -> None:
+    def settle(self, reconciliations: int = 50) -> None:
         """Tick until it rests."""
-        for _ in range(ticks):
+        for _ in range(reconciliations):
             there = {key_of(raw) for raw in [*self.children(), *self.drills()]}
             for key in (self.inventory.keys() | self.inventory.unreported_keys()) - there:
                 if key.kind != VOLUME_BACKUP_POLICY:
                     self.inventory.forget(key)
-            after = self.tick()
+            after = self.reconcile()
             if after is None or after > 1:
                 return
         raise AssertionError("it does not come to rest")
@@ -200,7 +200,7 @@ class PolicyOperator:
         def observe(site: str, backup_id: BackupId) -> BankFacts:
             self.asked.append(backup_id)
             held = name not in self.not_in_bank and backup_id not in self.not_held
-            return BankFacts(manifest=held, sealed=held)
+            return BankFacts(manifest=held, committed=held)
 
         if self.bank_error is not None:
             raise self.bank_error
@@ -225,7 +225,7 @@ def remaining(house: PolicyOperator) -> list[str]:
 
 def test_a_run_makes_one_backup_of_each_volume_once() -> None:
     house = PolicyOperator(rpo="26h")
-    assert house.tick() == 600.0
+    assert house.reconcile() == 600.0
     assert house.children() == []
     house.clock.advance(24 * HOUR)
     house.settle()
@@ -238,7 +238,7 @@ def test_a_run_makes_one_backup_of_each_volume_once() -> None:
     assert house.status["nextRunTime"] == "2026-11-24T12:00:00Z"
     assert "run" not in house.status
     house.end()
-    house.tick()
+    house.reconcile()
     assert (house.status["volumesSelected"], house.status["volumesCovered"]) == (3, 3)
     assert house.status["lastSuccessTime"] == "2026-11-23T12:00:00Z"
     assert house.condition("RPOMet") == ("True", "YoungEnough")
@@ -270,17 +270,17 @@ def test_a_template_is_a_spec_without_what_is_of_one_backup() -> None:
 @pytest.mark.parametrize("lost", ["before", "after"])
 def test_an_interruption_makes_nothing_twice(lost: str) -> None:
     house = PolicyOperator()
-    house.tick()
+    house.reconcile()
     house.clock.advance(24 * HOUR)
     if lost == "before":  # the run is written down, and nothing is made
         house.kube.failing["create"] = Unavailable("away")
-        assert house.tick() == 60.0
+        assert house.reconcile() == 60.0
         assert house.condition("Reconciling")[0] == "True"
         assert house.status["run"] == {"time": "2026-11-23T12:00:00Z"}
         del house.kube.failing["create"]
         house.clock.advance(HOUR)
     else:  # all is made, and the status is lost
-        house.tick()
+        house.reconcile()
         raw = house.policy()
         del raw["status"]
         house.kube.put(f"{POLICIES}/nightly", raw)
@@ -293,7 +293,7 @@ def test_more_than_a_batch() -> None:
     house = PolicyOperator()
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE * 2 + 5)]
     house.clock.advance(24 * HOUR)
-    house.tick()
+    house.reconcile()
     assert len(house.children()) == BATCH_SIZE
     house.settle()
     assert len(house.children()) == BATCH_SIZE * 2 + 5
@@ -314,11 +314,11 @@ def test_a_name_that_is_taken_is_told() -> None:
         assert house.condition("Stalled") == ("True", "ChildNameTaken")
         assert house.condition("BackupsMade") == ("False", "ChildNameTaken")
         house.clock.advance(600)
-        house.tick()
+        house.reconcile()
     assert house.said == ["BackupsRefused"]
     house.kube.objects.pop(f"{BACKUPS}/{name}")
     house.clouds.error = Unavailable("away")
-    house.tick()
+    house.reconcile()
     assert house.condition("BackupsMade")[0] == "False", "also while nobody can look"
     house.clouds.error = None
     house.end()
@@ -350,7 +350,7 @@ def test_a_quota_that_is_full_is_freed_by_retention() -> None:
 
 def test_missed_runs_are_told() -> None:
     house = PolicyOperator(startingDeadline="1h")
-    house.tick()
+    house.reconcile()
     house.clock.advance(24 * HOUR * 3 + 2 * HOUR)
     house.settle()
     assert house.children() == []
@@ -375,7 +375,7 @@ def test_a_clock_that_was_ahead_is_told_once() -> None:
 
 def test_a_trigger_runs_at_once_and_once() -> None:
     house = PolicyOperator(suspend=True)
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("True", "Suspended")
     house.change(trigger="before the upgrade")
     house.settle()
@@ -396,7 +396,7 @@ def test_no_volume_is_left_out_for_a_backup_whose_end_the_watch_has_not_reported
     house = PolicyOperator()
     house.clock.advance(24 * HOUR)
     house.settle()
-    house.tick()
+    house.reconcile()
     earlier = house.kube.names(BACKUPS)
     house.end()
     if is_deleted:
@@ -427,12 +427,12 @@ def test_a_volume_whose_earlier_backup_is_at_work_is_left_out() -> None:
 )
 def test_what_a_person_must_mend(spec: dict[str, Any], reason: str) -> None:
     house = PolicyOperator(**spec)
-    assert house.tick() is not None
+    assert house.reconcile() is not None
     assert house.condition("Stalled") == ("True", reason)
     assert house.condition("Ready") == ("False", reason)
     good = {"schedule": NOON, "timeZone": "Etc/UTC", "rpo": "1h", "selector": {"volumeNames": ["v*"]}}
     house.change(**good)
-    house.tick()
+    house.reconcile()
     assert house.condition("Stalled")[0] == "False"
 
 
@@ -440,7 +440,7 @@ def test_a_cloud_that_is_away_is_waited_for_and_no_run_is_lost() -> None:
     house = PolicyOperator()
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
     house.clock.advance(25 * HOUR)
-    assert house.tick() == 60.0
+    assert house.reconcile() == 60.0
     assert house.condition("Reconciling") == ("True", "Retrying")
     house.clouds.error = None
     house.settle()
@@ -450,14 +450,14 @@ def test_a_cloud_that_is_away_is_waited_for_and_no_run_is_lost() -> None:
 
 def test_ids_that_are_not_there_are_told() -> None:
     house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(99)]})
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("True", "OnSchedule")
     assert volume_id(99) in str(house.status["conditions"])
 
 
 def test_times_are_aware() -> None:
     house = PolicyOperator()
-    house.tick()
+    house.reconcile()
     assert datetime.fromisoformat(house.status["nextRunTime"]).tzinfo is not None
 
 
@@ -466,13 +466,13 @@ def test_a_policy_is_not_ready_while_the_status_of_a_backup_cannot_be_written() 
     house.settle()
     child = house.kube.objects[f"{BACKUPS}/{house.children()[0]['metadata']['name']}"]
     child["metadata"]["creationTimestamp"] = house.clock.now().isoformat()
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("True", "OnSchedule")
     house.clock.advance(HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("Stalled") == ("True", "BackupsNotStarted")
     child["status"] = {"conditions": [{"type": "Reconciling", "status": "True"}]}
-    house.tick()
+    house.reconcile()
     assert house.condition("Ready") == ("True", "OnSchedule")
 
 

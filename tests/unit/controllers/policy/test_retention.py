@@ -193,7 +193,7 @@ def test_what_went_before_an_error_counts_for_the_limit(how: BaseException) -> N
 
     house.runs.objects.delete_child = fails_the_second_time  # type: ignore[method-assign]
     with suppress(KilledHere):
-        house.tick()
+        house.reconcile()
     house.settle()
     leaving = [c for c in house.children() if "deletionTimestamp" in c["metadata"]]
     assert len(leaving) == 1, "and one may have gone"
@@ -235,7 +235,7 @@ def test_a_child_whose_labels_were_taken_off_is_none_any_more() -> None:
     [one, *others] = house.children()
     one["metadata"]["labels"] = {}
     house.kube.put(f"{BACKUPS}/{one['metadata']['name']}", one)
-    house.tick()
+    house.reconcile()
     assert len(house.inventory.children("team", "nightly")) == len(others)
 
 
@@ -330,12 +330,12 @@ def test_without_rules_all_good_ones_stay() -> None:
 )
 @example([["G"], ["G", "G"]], 1, 1, None)
 def test_what_the_bank_holds_never_falls_below_the_promise(
-    volumes: list[list[str]], keep_last: int, min_good: int, most: int | None
+    volumes: list[list[str]], keep_last: int, min_good: int, maximum: int | None
 ) -> None:
     """Each volume's backups, day by day: Good, Lost in the bank though Completed, Failed, at Work."""
     house = PolicyOperator(retention={"keepLast": keep_last, "minGood": min_good, "failedLast": 1})
-    if most is not None:
-        house.change(retention={"maxDeletesPerRun": most})
+    if maximum is not None:
+        house.change(retention={"maxDeletesPerRun": maximum})
     house.change(suspend=True)
     for number, states in enumerate(volumes):
         for day, state in enumerate(states):
@@ -355,13 +355,13 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
         finished = [state for state in states if state != "W"]
         if finished and finished[-1] != "G":
             assert set(good) <= left, "what the last one should have replaced stays"
-        elif most is None and "L" not in states:
+        elif maximum is None and "L" not in states:
             wanted = {*good[-max(keep_last, min_good) :], *(names[day] for day in complete_days[-1:])}
             assert wanted <= left
             # A run may look complete while a loss is not noticed, or once its failed backups are deleted.
             assert len(set(good) & left - wanted) <= any({"F", "L"} & set(each) for each in volumes)
         gone += len(set(names) - left)
-    assert most is None or gone <= most
+    assert maximum is None or gone <= maximum
 
 
 def trigger(house: PolicyOperator, text: str) -> None:

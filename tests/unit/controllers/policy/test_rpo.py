@@ -17,31 +17,31 @@ def test_rpo_names_the_worst() -> None:
     house.settle()
     house.end("Failed")
     house.clock.advance(7 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
     assert volume_id(1) in str(house.status["conditions"])
 
 
-def test_it_comes_back_when_the_rpo_turns() -> None:
+def test_it_comes_back_when_the_rpo_is_missed() -> None:
     house = PolicyOperator(rpo="24h", schedule="0 0 1 1 *")
     house.clock.advance(24 * HOUR - 100)
-    after = house.tick()
+    after = house.reconcile()
     assert after is not None and 100 <= after <= 101
     assert house.condition("RPOMet") == ("Unknown", "NoBackupYet")
     house.clock.advance(after)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 
 def test_unprotected_volumes_are_told_by_one_policy() -> None:
     house = PolicyOperator(selector={"volumeIDs": [volume_id(1)]})
     house.put("other", selector={"volumeNames": ["v2"]})
-    house.tick("nightly")
+    house.reconcile("nightly")
     assert "unprotected" not in house.status, "the other was not looked at yet"
-    house.tick("other")
-    house.tick("nightly")
+    house.reconcile("other")
+    house.reconcile("nightly")
     assert house.status["unprotected"] == {"count": 1, "volumes": [{"volumeID": volume_id(3), "name": "v3"}]}
-    house.tick("other")
+    house.reconcile("other")
     assert "unprotected" not in house.policy("other")["status"]
     assert house.inventory.unprotected_counts() == {("team", "openstack", "a"): 1}
     raw = house.policy("other")
@@ -55,7 +55,7 @@ def test_a_policy_that_rests_writes_nothing() -> None:
     writes = len(house.kube.writes)
     for _ in range(20):
         house.clock.advance(600)
-        house.tick()
+        house.reconcile()
     assert house.kube.writes[writes:] == []
 
 
@@ -72,28 +72,28 @@ def test_a_deleted_policy_deletes_nothing() -> None:
 # --- while nobody can look -------------------------------------------------------------------------
 
 
-def test_rpo_turns_false_while_the_cloud_is_away() -> None:
+def test_rpo_becomes_false_while_the_cloud_is_away() -> None:
     house = PolicyOperator(rpo="26h")
     house.days(1)
     house.clouds.error = Unavailable("away")
     house.clock.advance(24 * HOUR)
-    assert house.tick() == 60.0
+    assert house.reconcile() == 60.0
     assert house.condition("RPOMet") == ("True", "YoungEnough")
     house.clock.advance(2 * HOUR - 30)
-    after = house.tick()
+    after = house.reconcile()
     assert after is not None and 30 <= after <= 31, "it comes back when the time is over"
     house.clock.advance(after)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
     assert house.condition("Reconciling")[0] == "True"
     writes = len(house.kube.writes)
     house.clock.advance(60)
-    house.tick()
+    house.reconcile()
     assert len(house.kube.writes) == writes, "and is not written again"
     house.clouds.error = None
     house.settle()
     house.end()
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("True", "YoungEnough")
 
 
@@ -106,7 +106,7 @@ def test_a_backup_that_ends_while_nobody_can_look_counts() -> None:
     house.clock.advance(HOUR)
     house.end()
     house.clock.advance(2 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("True", "YoungEnough")
 
 
@@ -115,10 +115,10 @@ def test_rpo_goes_on_under_a_mistake_of_the_spec(mistake: dict[str, str]) -> Non
     house = PolicyOperator(rpo="26h")
     house.days(1)
     house.change(**mistake)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("True", "YoungEnough")
     house.clock.advance(27 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
     assert house.condition("Stalled")[0] == "True"
 
@@ -130,27 +130,27 @@ def test_a_new_volume_has_its_time_also_while_nobody_can_look() -> None:
     house.clouds.found = [*house.clouds.found, volume(4, created_at=made_at)]
     house.clock.advance(120)
     house.runs.objects._volumes._entries.clear()
-    house.tick()
+    house.reconcile()
     assert house.status["volumes"][0]["volumeID"] == volume_id(4)
     house.clouds.error = Unavailable("away")
     house.clock.advance(HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("Unknown", "NoBackupYet")
     house.clock.advance(26 * HOUR)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 
 def test_a_policy_that_never_could_look_is_late_in_time() -> None:
     house = PolicyOperator(rpo="26h")
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
-    house.tick()
+    house.reconcile()
     assert "RPOMet" not in str(house.status["conditions"])
     house.clock.advance(26 * HOUR - 10)
-    after = house.tick()
+    after = house.reconcile()
     assert after is not None and after < 11
     house.clock.advance(20)
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 
@@ -171,7 +171,7 @@ def test_nothing_selected_is_no_success() -> None:
     assert (house.status["missedRuns"], house.said[-1]) == (1, "RunMissed")
     assert len(house.children()) == 6, "and nothing goes"
     house.clouds.error = Unavailable("away")
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("False", "NothingSelected")
 
 
@@ -204,10 +204,10 @@ def test_a_new_policy_finds_a_volume_that_is_newer_than_the_shared_list(selector
 
 def test_a_run_whose_volumes_went_away_before_it_made_any_is_missed() -> None:
     house = PolicyOperator()
-    house.tick()
+    house.reconcile()
     house.clock.advance(24 * HOUR)
     house.kube.failing["create"] = Unavailable("away")
-    house.tick()
+    house.reconcile()
     assert "run" in house.status
     del house.kube.failing["create"]
     house.change(selector={"volumeNames": ["gone-*"]})

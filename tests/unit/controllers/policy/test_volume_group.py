@@ -51,11 +51,11 @@ def holding_a_group_snapshot():
 def test_a_group_snapshot_is_deleted_when_its_backups_have_ended_and_then_the_policy_can_go():
     house, snapshots = holding_a_group_snapshot()
     house.kube.delete(f"{POLICIES}/shop", "uid-shop")
-    assert house.tick("shop") == 60
+    assert house.reconcile("shop") == 60
     assert len(snapshots) == 2
     house.end()
-    house.tick("shop")
-    house.tick("shop")
+    house.reconcile("shop")
+    house.reconcile("shop")
     assert (list(snapshots), house.kube.names(POLICIES)) == (["other"], [])
 
 
@@ -63,8 +63,8 @@ def test_a_deleted_policy_without_credentials_names_its_group_snapshot_and_goes(
     house, _ = holding_a_group_snapshot()
     house.end()
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
-    house.tick("shop")
+    house.reconcile("shop")
     assert house.policy("shop")["metadata"]["finalizers"] == [FINALIZER]
     house.kube.delete(f"{POLICIES}/shop", "uid-shop")
-    house.tick("shop")
+    house.reconcile("shop")
     assert (house.said[-1], house.kube.names(POLICIES)) == ("GroupSnapshotLeft", [])

@@ -21,8 +21,8 @@ RESTORES = kind_path(VOLUME_RESTORE, "team")
 CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 SOURCE = {"apiGroup": "cinderbank.io", "kind": VOLUME_BACKUP_POLICY, "name": "nightly"}
 TAGS = {"cinderbank.io/pvc-namespace": "team", "cinderbank.io/pvc-name": "data"}
-PASSED_OVER = {"reason": "NewerBackupPassedOver", "message": "a newer one is damaged"}
-RESOLVED = {"backupID": "01JD", "site": "paris", "snapshotTime": "2026-11-21T02:30:00Z", "warnings": [PASSED_OVER]}
+SKIPPED = {"reason": "NewerBackupPassedOver", "message": "a newer one is damaged"}
+RESOLVED = {"backupID": "01JD", "site": "paris", "snapshotTime": "2026-11-21T02:30:00Z", "warnings": [SKIPPED]}
 
 
 class Kube(FakeKube):
@@ -39,7 +39,7 @@ class PopulatorNamespace:
 
     def __init__(self):
         self.kube, self.events, self.is_watched = Kube(), [], True
-        self.context = FakeContext(api=self.kube, events=self, claim_restores=RestoreIndex())
+        self.context = FakeContext(api=self.kube, events=self, pvc_restores=RestoreIndex())
         self.kube.put(CLASS, {"provisioner": CSI_DRIVER, "volumeBindingMode": "Immediate"})
         self.restart()
 
@@ -52,7 +52,7 @@ class PopulatorNamespace:
         self.events.append((reason, message))
 
     def see(self, raw):
-        self.context.claim_restores.see(key_of(raw), raw)
+        self.context.pvc_restores.see(key_of(raw), raw)
         self.populator.see(raw)
         return raw
 
@@ -67,13 +67,13 @@ class PopulatorNamespace:
         template = {"spec": {"bankRef": {"name": "main"}, "cloudCredentialsRef": CLOUD}}
         self.see(self.put(POLICY, VOLUME_BACKUP_POLICY, {"template": template, **spec}))
 
-    def claim(self, **spec):
+    def pvc(self, **spec):
         raw = self.put(DATA, PVC, {"storageClassName": "fast", "dataSourceRef": SOURCE, **spec})
         self.key, self.path = key_of(raw), f"{RESTORES}/{raw['metadata']['uid']}"
         if self.is_watched:
             self.see(raw)
 
-    def tick(self):
+    def reconcile(self):
         """Returns the reasons of its Events."""
         self.events.clear()
         self.woken.discard(self.key)
@@ -82,7 +82,7 @@ class PopulatorNamespace:
 
     def react(self):
         assert self.key in self.woken
-        return self.tick()
+        return self.reconcile()
 
     @property
     def restore(self):
@@ -106,12 +106,12 @@ def team():
 @pytest.fixture
 def filling(team):
     team.policy()
-    team.claim()
+    team.pvc()
     assert team.react() == ["Filling"]
     return team
 
 
-def test_a_claim_gets_one_restore_of_its_own_backups(filling):
+def test_a_pvc_gets_one_restore_of_its_own_backups(filling):
     restore = filling.restore
     assert restore["spec"] == {
         "source": {"bank": {"bankRef": {"name": "main"}, "selector": {"tags": TAGS}}},
@@ -121,9 +121,9 @@ def test_a_claim_gets_one_restore_of_its_own_backups(filling):
     owner = {"apiVersion": "v1", "kind": PVC, "name": "data", "uid": filling.key.uid}
     assert restore["metadata"]["ownerReferences"] == [owner]
     assert "labels" not in restore["metadata"] and child_of(restore) is None
-    filling.tick()
+    filling.reconcile()
     filling.restart()
-    filling.tick()
+    filling.reconcile()
     assert filling.kube.writes == [("create", filling.path)]
 
 
@@ -131,14 +131,14 @@ def test_spec_restore_is_passed_on_also_by_a_policy_that_does_not_work(team):
     selector, mappings = {"site": "paris", "asOf": "2026-11-01T00:00:00+01:00"}, {"volumeType": {"ssd": "nvme"}}
     bank = {"bankRef": {"name": "far"}, "emptyIfNone": {"bankID": "01JD"}}
     team.policy(suspend=True, schedule="never", restore={**selector, **bank, "mappings": mappings})
-    team.claim()
+    team.pvc()
     team.react()
     spec = team.restore["spec"]
     assert (spec["source"]["bank"], spec["mappings"]) == ({**bank, "selector": {"tags": TAGS, **selector}}, mappings)
     assert VolumeRestoreSpec.read(spec, "spec").to_request("", "far").empty_in_bank == "01JD"
 
 
-def test_the_claim_tells_which_backup_it_got_and_which_it_did_not(filling):
+def test_the_pvc_tells_which_backup_it_got_and_which_it_did_not(filling):
     filling.change(filling.path, status={"resolved": RESOLVED})
     assert filling.react() == ["NewerBackupPassedOver"]
     filling.bind()
@@ -167,27 +167,27 @@ def test_an_empty_volume_is_called_so(filling):
         {"volumeName": "pv"},
     ],
 )
-def test_other_claims_cause_no_work(team, spec):
-    team.claim(**spec)
+def test_other_pvcs_cause_no_work(team, spec):
+    team.pvc(**spec)
     team.policy()
     assert team.key not in team.woken
-    assert (team.tick(), team.seconds, team.kube.writes) == ([], None, [])
+    assert (team.reconcile(), team.seconds, team.kube.writes) == ([], None, [])
 
 
 @pytest.mark.parametrize(("namespace", "reason"), [("other", "PolicyOfOtherNamespace"), ("team", "Filling")])
-def test_only_a_policy_of_its_own_namespace_fills_a_claim(team, namespace, reason):
+def test_only_a_policy_of_its_own_namespace_fills_a_pvc(team, namespace, reason):
     team.policy()
-    team.claim(dataSourceRef=SOURCE | {"namespace": namespace})
+    team.pvc(dataSourceRef=SOURCE | {"namespace": namespace})
     assert team.react() == [reason]
     assert bool(team.restore) == (namespace == "team")
 
 
 def test_policy_class_and_node_may_come_later(team):
     del team.kube.objects[CLASS]
-    team.claim()
+    team.pvc()
     assert team.react() == ["WaitingForStorageClass"] and team.seconds
     team.kube.put(CLASS, {"provisioner": CSI_DRIVER, "volumeBindingMode": "WaitForFirstConsumer"})
-    assert team.tick() == ["WaitingForPolicy"]
+    assert team.reconcile() == ["WaitingForPolicy"]
     team.policy()
     assert team.react() == [] and team.restore is None
     team.change(DATA, metadata={"annotations": {SELECTED_NODE: "node-1"}})
@@ -202,7 +202,7 @@ def test_only_classes_of_cinder_are_served(team, provisioner, reason, may_read_c
     team.kube.put(CLASS, {"provisioner": provisioner})
     team.kube.may_read_classes = may_read_classes
     team.policy()
-    team.claim()
+    team.pvc()
     if not may_read_classes:
         assert team.react() == []
         team.change(DATA, metadata={"annotations": {PROVISIONER_ANNOTATION: provisioner}})
@@ -210,31 +210,31 @@ def test_only_classes_of_cinder_are_served(team, provisioner, reason, may_read_c
     assert bool(team.restore) == (reason == "Filling")
 
 
-def test_a_claim_without_a_class_is_filled(team):
+def test_a_pvc_without_a_class_is_filled(team):
     team.policy()
-    team.claim(storageClassName="")
+    team.pvc(storageClassName="")
     assert team.react() == ["Filling"]
 
 
 @pytest.mark.parametrize("phase", ["Completed", "Failed"])
-def test_another_restore_of_the_claim_comes_first(team, phase):
+def test_another_restore_of_the_pvc_comes_first(team, phase):
     team.policy()
     target = {"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": "pv"}}
     team.see(team.put(f"{RESTORES}/rollback", VOLUME_RESTORE, {"target": target}))
-    team.claim()
+    team.pvc()
     assert team.react() == ["WaitingForRestore"] and team.seconds
     if phase == "Completed":
         team.kube.merge_patch(DATA, {"spec": {"volumeName": "restored-1"}})  # the watch of claims is late
     team.end(phase, "Any", f"{RESTORES}/rollback")
-    assert team.tick() == (["Filling"] if phase == "Failed" else [])
+    assert team.reconcile() == (["Filling"] if phase == "Failed" else [])
 
 
-def test_a_restore_of_an_earlier_claim_that_only_keeps_its_image_holds_nothing_up(team):
+def test_a_restore_of_an_earlier_pvc_that_only_keeps_its_image_holds_nothing_up(team):
     team.policy()
     earlier = team.put(f"{RESTORES}/earlier", VOLUME_RESTORE, {"target": {"persistentVolumeClaim": {"name": "data"}}})
     outcome = {"phase": "Completed", "reason": "Restored", "message": "", "time": "2026-11-22T20:00:00Z"}
     team.see({**earlier, "status": {"outcome": outcome}})
-    team.claim()
+    team.pvc()
     assert team.react() == ["Filling"]
 
 
@@ -245,11 +245,11 @@ def test_a_failure_is_told_and_tried_again_after_growing_delays(filling):
         assert filling.react() == ["NoBackupFits"] and 0 < filling.seconds <= seconds
         filling.restart()
         filling.context.clock.advance(seconds - 1)
-        filling.tick()
+        filling.reconcile()
         assert filling.restore == failed
         filling.context.clock.advance(1)
-        filling.tick()
-        assert filling.tick() == ["Filling"]
+        filling.reconcile()
+        assert filling.reconcile() == ["Filling"]
         assert filling.restore["spec"] == failed["spec"] and "status" not in filling.restore
 
 
@@ -272,7 +272,7 @@ def test_a_change_of_spec_restore_starts_anew_at_once(filling, phase):
     assert filling.restore
     filling.change(POLICY, spec={"restore": {"site": "paris"}})
     filling.react()
-    assert filling.tick() == ["Filling"]
+    assert filling.reconcile() == ["Filling"]
     assert filling.restore["spec"]["source"]["bank"]["selector"]["site"] == "paris"
 
 
@@ -284,7 +284,7 @@ def test_a_restore_that_has_begun_to_bind_is_not_replaced(filling, status):
     assert filling.restore
 
 
-def test_nor_one_that_begins_to_bind_during_the_tick(filling):
+def test_nor_one_that_begins_to_bind_during_the_reconciliation(filling):
     filling.change(POLICY, spec={"restore": {"site": "paris"}})
     delete = filling.kube.delete
 
@@ -300,7 +300,7 @@ def test_nor_one_that_begins_to_bind_during_the_tick(filling):
 def test_no_second_restore_begins_while_the_first_cleans_up(filling):
     filling.change(filling.path, metadata={"finalizers": ["cinderbank.io/protect"]})
     filling.change(POLICY, spec={"restore": {"site": "paris"}})
-    assert filling.react() == filling.tick() == [] and filling.seconds
+    assert filling.react() == filling.reconcile() == [] and filling.seconds
     assert [verb for verb, path in filling.kube.writes if path == filling.path] == ["create", "patch", "delete"]
 
 
@@ -314,31 +314,31 @@ def test_it_is_not_tried_again_after_a_cancel_or_without_the_policy(filling, pha
 
 
 @pytest.mark.parametrize(("phase", "stays"), [(None, False), ("Failed", False), ("Completed", True)])
-def test_a_restore_is_deleted_if_the_claim_got_another_volume_first(filling, phase, stays):
+def test_a_restore_is_deleted_if_the_pvc_got_another_volume_first(filling, phase, stays):
     if phase:
         filling.end(phase, "Any")
     filling.restart()
     filling.bind("static")
     filling.see(filling.restore)
     assert (filling.key in filling.woken) != stays
-    filling.tick()
+    filling.reconcile()
     assert bool(filling.restore) == stays
-    filling.tick()
+    filling.reconcile()
     assert filling.seconds is None
 
 
 def test_a_restore_of_somebody_else_is_never_deleted(team):
     team.policy()
-    team.claim()
+    team.pvc()
     team.put(team.path, VOLUME_RESTORE, {})
     assert team.react() == ["ChildNameTaken"]
     team.bind("static")
     assert team.react() == [] and team.restore
 
 
-def test_a_claim_that_is_created_again_is_another_one(filling):
+def test_a_pvc_that_is_created_again_is_another_one(filling):
     earlier = filling.key
-    filling.claim()
+    filling.pvc()
     assert filling.populator.reconcile(earlier) is None
     assert filling.react() == ["Filling"]
     filling.change(POLICY, spec={"restore": {"site": "paris"}})
@@ -349,13 +349,13 @@ def test_a_claim_that_is_created_again_is_another_one(filling):
 def test_a_refusal_is_told(team, error):
     team.kube.refused["volumerestores"] = error
     team.policy()
-    team.claim()
+    team.pvc()
     assert team.react() == ["RestoreRefused"] and error.message in team.events[0][1] and team.seconds
 
 
-def test_claims_are_listed_only_where_there_is_a_policy_and_no_watch(team):
+def test_pvcs_are_listed_only_where_there_is_a_policy_and_no_watch(team):
     team.is_watched = False
-    team.claim()
+    team.pvc()
     assert team.populator.poll("team") is None
     team.policy()
     assert team.woken == {Key(PVC_LIST, "team", "", "")}

@@ -35,7 +35,7 @@ class Fleet(QueueingOperator):
     def __init__(self, kind: str, transport: str, volumes: int = VOLUMES, release_seconds: float = 6.0) -> None:
         self.jobs: dict[Key, FakeTransfers] = defaultdict(self._job)
         self.release_seconds = release_seconds
-        self.most_jobs = 0
+        self.max_jobs = 0
         super().__init__(0)
         runner: Any = SimpleNamespace(of=lambda key, access: self.jobs[key])
         self.context.transfers, self.context.transfer_slots = runner, SLOTS
@@ -55,7 +55,7 @@ class Fleet(QueueingOperator):
 
     def restart(self) -> None:
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns = RunQueue(SLOTS, self.queue.wake)
+        self.context.run_queue = RunQueue(SLOTS, self.queue.wake)
         jobs = self.jobs
 
         class WithFakeDevices:
@@ -74,8 +74,8 @@ class Fleet(QueueingOperator):
             before, running = running, {key for key, job in self.jobs.items() if isinstance(job.observe(), JobRunning)}
             for key in before - running:
                 self.queue.add(key)  # as the runners do
-            self.most_jobs = max(self.most_jobs, len(running))
-            self.most = max(self.most, len(self.cloud.snapshots))
+            self.max_jobs = max(self.max_jobs, len(running))
+            self.maximum = max(self.maximum, len(self.cloud.snapshots))
             if (key := self.queue.take_due()) is not None:
                 self.queue.done(key, self.of[key.kind].reconcile(key, self.raw(key)))
             elif set(self.phases()) == {"Completed"}:
@@ -90,7 +90,7 @@ class Fleet(QueueingOperator):
 
 
 @pytest.mark.parametrize(
-    ("kind", "transport", "most_reads"),
+    ("kind", "transport", "max_reads"),
     [
         (VOLUME_BACKUP, "Device", 50),
         (VOLUME_BACKUP, "Glance", 70),
@@ -98,11 +98,11 @@ class Fleet(QueueingOperator):
         (VOLUME_RESTORE, "Glance", 70),
     ],
 )
-def test_a_run_among_twelve_costs_few_reads_and_no_further_job(kind: str, transport: str, most_reads: int) -> None:
+def test_a_run_among_twelve_costs_few_reads_and_no_further_job(kind: str, transport: str, max_reads: int) -> None:
     fleet = Fleet(kind, transport)
     fleet.run()
-    assert set(fleet.phases()) == {"Completed"} and fleet.most_jobs == SLOTS
-    assert fleet.requests().total() <= most_reads * VOLUMES, fleet.requests()
+    assert set(fleet.phases()) == {"Completed"} and fleet.max_jobs == SLOTS
+    assert fleet.requests().total() <= max_reads * VOLUMES, fleet.requests()
 
 
 def test_the_next_backups_work_while_volumes_are_detached_but_at_most_as_many_again() -> None:
@@ -112,7 +112,7 @@ def test_the_next_backups_work_while_volumes_are_detached_but_at_most_as_many_ag
     fleet.restart()
     fleet.run(20)
     assert Counter(fleet.phases()) == {"CleaningUp": 2 * SLOTS, "Queued": 2}
-    assert (fleet.most, fleet.most_jobs) == (2 * SLOTS, SLOTS)
+    assert (fleet.maximum, fleet.max_jobs) == (2 * SLOTS, SLOTS)
 
 
 def test_auto_attaches_a_volume_alone_and_in_a_fleet() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.controllers.runs.backups import BackupReconciler
 from cinderbank.controllers.runs.reconciler import blocked_delay_seconds, requeue_seconds
 from cinderbank.controllers.runs.restores import RestoreReconciler
@@ -17,13 +17,13 @@ from cinderbank.facts import BackupId, Condition, ResolvedBackup
 from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, Work, reconcile
 from cinderbank.metrics import Metrics
-from cinderbank.restore.steps import RestoreMemory
+from cinderbank.restore.steps import RestoreState
 from cinderbank.runs.reconcile import ReconcileResult
-from cinderbank.runs.state import Memory, Phase, RunOutcome, RunReport
+from cinderbank.runs.state import Phase, RunOutcome, RunReport, RunState
 from tests.fakes.context import FakeContext
 
 NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
-ENDED = BackupMemory(
+ENDED = BackupState(
     backup_id=BackupId("01JD0000000000000000000000"),
     site="site-a",
     outcome=RunOutcome(Phase.COMPLETED, "Committed", "", NOW, final=True),
@@ -41,11 +41,11 @@ class KeptRecords:
         self.calls: list[str] = []
         self.conditions: tuple[Condition, ...] = ()
 
-    def remember(self, memory: Memory, report: RunReport) -> None:
+    def remember(self, state: RunState, report: RunReport) -> None:
         self.calls.append("remember")
         self.conditions = report.conditions
 
-    def publish(self, memory: Memory, report: RunReport) -> None:
+    def publish(self, state: RunState, report: RunReport) -> None:
         self.calls.append("publish")
         self.conditions = report.conditions
 
@@ -102,7 +102,7 @@ class Blocked:
 
 def raw(
     *,
-    memory: BackupMemory = ENDED,
+    state: BackupState = ENDED,
     policy: str = "Delete",
     deleting: bool = False,
     finalizer: bool = True,
@@ -126,7 +126,7 @@ def raw(
         "bankRef": {"name": "main"},
         "deletionPolicy": policy,
     }
-    status = VolumeBackupStatus.of(memory, report, None, 1, NOW).dump()
+    status = VolumeBackupStatus.of(state, report, None, 1, NOW).dump()
     return {"kind": "VolumeBackup", "metadata": metadata, "spec": spec, "status": status}
 
 
@@ -202,10 +202,10 @@ RESOLVED = ResolvedBackup(
 )
 
 
-def restore(memory: RestoreMemory, source: dict[str, Any], **spec: Any) -> Raw:
+def restore(state: RestoreState, source: dict[str, Any], **spec: Any) -> Raw:
     found = raw()
     cloud = found["spec"]["cloudCredentialsRef"]
-    status = VolumeRestoreStatus.of(memory, RunReport(Phase.PENDING, ()), None, 1, NOW).dump()
+    status = VolumeRestoreStatus.of(state, RunReport(Phase.PENDING, ()), None, 1, NOW).dump()
     spec = {"source": source, "cloudCredentialsRef": cloud, **spec}
     return {**found, "kind": "VolumeRestore", "spec": spec, "status": status}
 
@@ -224,28 +224,28 @@ def run_restore(blocked: Blocked, found: Raw) -> float | None:
 )
 def test_what_was_resolved_is_never_asked_again(source: dict[str, Any]) -> None:
     blocked = Blocked()
-    memory = RestoreMemory(backup_id=RESOLVED.backup_id, resolved=RESOLVED)
-    assert run_restore(blocked, restore(memory, source)) is not None
+    state = RestoreState(backup_id=RESOLVED.backup_id, resolved=RESOLVED)
+    assert run_restore(blocked, restore(state, source)) is not None
     assert blocked.asked == []
     assert blocked.banks == ["second"]
 
 
 def test_a_recovery_point_says_which_backup() -> None:
     blocked = Blocked()
-    run_restore(blocked, restore(RestoreMemory(), {"recoveryPointRef": {"name": "db-1"}}))
+    run_restore(blocked, restore(RestoreState(), {"recoveryPointRef": {"name": "db-1"}}))
     assert blocked.asked == ["db-1"]
     assert blocked.banks == ["second"]
 
 
 def test_a_source_that_is_not_there_is_waited_for() -> None:
     blocked = Blocked()
-    assert run_restore(blocked, restore(RestoreMemory(), {"backupRef": {"name": "later"}})) is not None
+    assert run_restore(blocked, restore(RestoreState(), {"backupRef": {"name": "later"}})) is not None
     assert blocked.banks == []
     assert "event Failed" not in blocked.kept.calls
 
 
 def test_an_ended_dry_run_costs_nothing_whatever_on_delete_says() -> None:
-    ended = RestoreMemory(backup_id=ENDED.backup_id, outcome=ENDED.outcome, completed_at=NOW, resolved=RESOLVED)
+    ended = RestoreState(backup_id=ENDED.backup_id, outcome=ENDED.outcome, completed_at=NOW, resolved=RESOLVED)
     found = restore(ended, {"backupRef": {"name": "db"}}, dryRun=True, onDelete="Delete")
     found["metadata"]["finalizers"] = []
     blocked = Blocked()
@@ -256,7 +256,7 @@ def test_an_ended_dry_run_costs_nothing_whatever_on_delete_says() -> None:
 def test_a_back_off_ends_when_what_was_missing_is_there() -> None:
     backups = Blocked().backups
     key = Key("VolumeBackup", "team", "nightly", "u-1")
-    waiting = Memory(next_try_at=NOW + timedelta(minutes=5), failures=3)
+    waiting = RunState(next_try_at=NOW + timedelta(minutes=5), failures=3)
     assert backups._reset_backoff(key, waiting).next_try_at is None  # first sight
     assert backups._reset_backoff(key, waiting) == waiting  # the cloud said no: that counts
     backups.forget(key)
@@ -265,7 +265,7 @@ def test_a_back_off_ends_when_what_was_missing_is_there() -> None:
 
 
 def result(seconds: float | None, error: Exception | None = None) -> ReconcileResult:
-    return ReconcileResult(Memory(), RunReport(Phase.PENDING, ()), seconds, "", error)  # type: ignore[arg-type]
+    return ReconcileResult(RunState(), RunReport(Phase.PENDING, ()), seconds, "", error)  # type: ignore[arg-type]
 
 
 def test_when_it_runs_next() -> None:

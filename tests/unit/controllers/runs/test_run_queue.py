@@ -27,7 +27,7 @@ class QueueingOperator(NamespaceWithBackup):
     def __init__(self, backups: int) -> None:
         self.keys: list[Key] = []
         self.begun: list[Key] = []
-        self.most = 0
+        self.maximum = 0
         super().__init__()
         jobs: dict[Key, FakeTransfers] = defaultdict(lambda: FakeTransfers(self.cloud, self.bank))
         runner: Any = SimpleNamespace(of=lambda key, access: jobs[key])
@@ -37,7 +37,7 @@ class QueueingOperator(NamespaceWithBackup):
 
     def restart(self) -> None:
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns = RunQueue(2, self.queue.wake)
+        self.context.run_queue = RunQueue(2, self.queue.wake)
         self.of = {VOLUME_BACKUP: BackupReconciler(self.context), VOLUME_RESTORE: RestoreReconciler(self.context)}
         for key in reversed(self.keys):
             self.see(key)
@@ -73,7 +73,7 @@ class QueueingOperator(NamespaceWithBackup):
             seconds = self.of[key.kind].reconcile(key, self.raw(key))
             status = self.raw(key)["status"]
             self.queue.done(key, None if status["phase"] == "Queued" else seconds)
-            self.most = max(self.most, len(self.cloud.snapshots))
+            self.maximum = max(self.maximum, len(self.cloud.snapshots))
             if status.get("temporaries") and key not in self.begun:
                 self.begun.append(key)
         raise AssertionError(self.phases())
@@ -85,7 +85,7 @@ def test_backups_create_nothing_before_their_turn_and_the_oldest_comes_first(res
     team.work(until=lambda: restart_in in team.phases())
     team.restart()
     team.work()
-    assert team.most == 2
+    assert team.maximum == 2
     assert all(abs(team.begun.index(key) - age) <= 1 for age, key in enumerate(team.keys)), "two may begin together"
     assert team.temporaries() == []
 
@@ -106,7 +106,7 @@ def test_backups_that_cannot_begin_let_the_next_ones_pass() -> None:
     team = QueueingOperator(4)
     team.cloud.faults.fail_next("create_snapshot", OverQuota("too large"), times=2)
     team.work()
-    assert (set(team.begun[:2]), team.most) == (set(team.keys[2:]), 2)
+    assert (set(team.begun[:2]), team.maximum) == (set(team.keys[2:]), 2)
 
 
 def test_other_namespaces_and_other_banks_do_not_wait() -> None:
@@ -117,7 +117,7 @@ def test_other_namespaces_and_other_banks_do_not_wait() -> None:
     assert team.begun[-1] == team.keys[2]
 
 
-def test_restores_take_turns_too_but_not_behind_backups() -> None:
+def test_restores_alternate_too_but_not_behind_backups() -> None:
     team = QueueingOperator(7)
     team.work(until=lambda: team.phases()[0] == "Completed")
     spec = {"source": {"backupRef": {"name": "n0"}}, "cloudCredentialsRef": SPEC["cloudCredentialsRef"]}
@@ -140,7 +140,7 @@ def test_a_backup_whose_status_cannot_be_read_gives_its_turn_back() -> None:
     team.raw(first)["status"]["backupID"] = 7
     with pytest.raises(InvalidSpec):
         team.of[VOLUME_BACKUP].reconcile(first, team.raw(first))
-    assert team.context.turns.take(third, team.raw(third), 2) is None
+    assert team.context.run_queue.take(third, team.raw(third), 2) is None
 
 
 def test_the_time_in_the_queue_does_not_count_for_the_timeout_of_a_given_snapshot() -> None:

@@ -44,7 +44,7 @@ CAUSES = {
 }
 
 
-def ticks(house, hours, poll_seconds=120):
+def reconciliations(house, hours, poll_seconds=120):
     """Yields the object after each tick."""
     end = house.clock.now() + timedelta(hours=hours)
     while house.clock.now() < end:
@@ -67,7 +67,7 @@ def test_a_pod_that_never_starts_is_named_steadily_and_given_up(words, monkeypat
         house.run(until="Transferring")
         CAUSES[words](cluster)
         house.clock.advance(20)
-        for raw in ticks(house, 4):
+        for raw in reconciliations(house, 4):
             ready = condition(raw, "Ready")
             assert ready["reason"] == "PodNotStarted" and words in ready["message"]
             stalled.append(condition(raw, "Stalled")["status"])
@@ -97,7 +97,7 @@ def test_a_suspended_job_is_a_queue():
         house.transfers = runner.of(KEY, ACCESS)
         house.run(until="Transferring")
         cluster.objects[JOB]["spec"]["suspend"] = True
-        *_, raw = ticks(house, 12, poll_seconds=1800)
+        *_, raw = reconciliations(house, 12, poll_seconds=1800)
     assert [condition(raw, "Reconciling")[key] for key in ("status", "reason")] == ["True", "JobSuspended"]
 
 
@@ -110,13 +110,13 @@ def test_the_cloud_is_cleaned_without_bank_or_secret(reason):
     house = NamespaceWithBackup()
     house.run(until="Transferring")
     house.context.open_bank, house.has_secrets = no_bank, reason == "BankNotFound"
-    for raw in ticks(house, 5):
+    for raw in reconciliations(house, 5):
         assert [condition(raw, "Stalled")[key] for key in ("status", "reason")] == ["True", reason]
         if house.has_secrets:
             house.restart()
     assert house.temporaries() == [] and house.bank.sessions
     house.context.open_bank, house.has_secrets = house.open_bank, True
-    *_, raw = ticks(house, 0.01, poll_seconds=1)
+    *_, raw = reconciliations(house, 0.01, poll_seconds=1)
     assert raw["status"]["phase"] == "Failed" and not house.bank.sessions
 
 

@@ -33,7 +33,7 @@ WANTED = PvcVolume("data", "restored-uid-1", "", ("ReadWriteOnce",), VolumeMode.
 
 def new_volume(zone: str = "") -> NewPersistentVolume:
     return NewPersistentVolume(
-        claim=WANTED,
+        pvc=WANTED,
         volume_id=VolumeId("vol-1"),
         size_gib=3,
         reclaim_policy=ReclaimPolicy.DELETE,
@@ -42,7 +42,7 @@ def new_volume(zone: str = "") -> NewPersistentVolume:
     )
 
 
-def test_a_persistent_volume_is_reserved_for_its_claim() -> None:
+def test_a_persistent_volume_is_reserved_for_its_pvc() -> None:
     body = persistent_volume_body(new_volume(), "shop")
     assert body["metadata"] == {
         "name": "restored-uid-1",
@@ -68,7 +68,7 @@ def test_its_zone_is_a_node_affinity() -> None:
     }
 
 
-def test_a_claim_asks_for_its_volume_and_for_no_default_class() -> None:
+def test_a_pvc_asks_for_its_volume_and_for_no_default_class() -> None:
     spec = pvc_body(NewPvc(WANTED, 3, "uid-1"))["spec"]
     assert (spec["volumeName"], spec["storageClassName"]) == ("restored-uid-1", "")
     assert spec["resources"] == {"requests": {"storage": "3Gi"}}
@@ -79,34 +79,34 @@ def test_what_is_made_is_read_back_as_it_was_meant() -> None:
     volume["metadata"]["uid"] = "pv-uid"
     facts = persistent_volume_facts(volume)
     assert (facts.driver, facts.volume_handle, facts.restore_uid) == (CSI_DRIVER, "vol-1", "uid-1")
-    assert (facts.claim_namespace, facts.claim_name, facts.claim_uid) == ("shop", "data", "")
-    claim = pvc_body(NewPvc(WANTED, 3, "uid-1"))
-    claim["metadata"] |= {"namespace": "shop", "uid": "claim-uid"}
-    made = pvc_facts(claim)
+    assert (facts.pvc_namespace, facts.pvc_name, facts.pvc_uid) == ("shop", "data", "")
+    pvc = pvc_body(NewPvc(WANTED, 3, "uid-1"))
+    pvc["metadata"] |= {"namespace": "shop", "uid": "claim-uid"}
+    made = pvc_facts(pvc)
     assert (made.volume_name, made.requested_bytes) == ("restored-uid-1", 3 << 30)
     assert (made.phase, made.deleting, made.wants_other_data) == ("Pending", False, False)
 
 
-def test_a_claim_from_before_the_csi_driver_is_of_a_cinder_volume() -> None:
+def test_a_pvc_from_before_the_csi_driver_is_of_a_cinder_volume() -> None:
     handle = "11111111-2222-3333-4444-55555555AAAA"
     reference = {"namespace": "shop", "name": "data", "uid": "1"}
     in_tree = {"cinder": {"volumeID": handle, "fsType": "ext4"}, "claimRef": reference}
     volume = persistent_volume_facts({"metadata": {"name": "pv", "uid": "2"}, "spec": in_tree})
     annotations = {"volume.beta.kubernetes.io/storage-class": "fast"}
-    claim = pvc_facts(
+    pvc = pvc_facts(
         {
             "metadata": {**reference, "annotations": annotations},
             "spec": {"volumeName": "pv"},
             "status": {"phase": "Bound"},
         }
     )
-    assert source_pvc_error("data", claim, volume) is None
-    assert (volume.volume_handle, volume.fs_type, claim.storage_class) == (handle.lower(), "ext4", "fast")
+    assert source_pvc_error("data", pvc, volume) is None
+    assert (volume.volume_handle, volume.fs_type, pvc.storage_class) == (handle.lower(), "ext4", "fast")
 
 
 def test_a_volume_that_is_no_csi_volume() -> None:
     facts = persistent_volume_facts({"metadata": {"name": "old", "uid": "1"}, "spec": {"hostPath": {"path": "/x"}}})
-    assert (facts.driver, facts.volume_handle, facts.claim_uid) == ("", "", "")
+    assert (facts.driver, facts.volume_handle, facts.pvc_uid) == ("", "", "")
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_quantities(text: str, size_bytes: int) -> None:
 @pytest.mark.parametrize("fs_type", ["proc", "tmpfs", ""])
 def test_the_driver_is_never_told_to_mount_what_is_no_volume(fs_type: str) -> None:
     """Whatever a status says, which others than the operator may be allowed to write."""
-    wanted = replace(new_volume(), claim=replace(WANTED, fs_type=fs_type))
+    wanted = replace(new_volume(), pvc=replace(WANTED, fs_type=fs_type))
     csi = persistent_volume_body(wanted, "shop")["spec"]["csi"]
     assert csi == {"driver": CSI_DRIVER, "volumeHandle": "vol-1"}
 
@@ -173,24 +173,24 @@ class RefusingApi(KubeApi):
         raise Forbidden(f"403 {body['kind']} is forbidden: exceeded quota", status_code=403)
 
 
-def test_missing_rights_name_what_to_apply() -> None:
-    claims = KubePvcs(RefusingApi(), "shop", refusal=None)
+def test_missing_permissions_name_what_to_apply() -> None:
+    pvcs = KubePvcs(RefusingApi(), "shop", refusal=None)
     with pytest.raises(Forbidden, match=r"deploy/persistent-volumes\.yaml") as refused:
-        claims.find_persistent_volume("restored-uid-1")
+        pvcs.find_persistent_volume("restored-uid-1")
     assert refused.value.reason == "PersistentVolumesForbidden"
 
 
-def test_a_claim_that_a_quota_refuses_is_no_matter_of_rights() -> None:
-    claims = KubePvcs(RefusingApi(), "shop", refusal=None)
+def test_a_pvc_that_a_quota_refuses_is_no_matter_of_permissions() -> None:
+    pvcs = KubePvcs(RefusingApi(), "shop", refusal=None)
     with pytest.raises(Forbidden, match="exceeded quota") as refused:
-        claims.create_claim(NewPvc(WANTED, 3, "uid-1"))
+        pvcs.create_pvc(NewPvc(WANTED, 3, "uid-1"))
     assert refused.value.reason == "Forbidden"
     assert "deploy/" not in refused.value.message
 
 
 def test_nothing_is_made_of_a_cloud_that_is_not_the_drivers() -> None:
-    claims = KubePvcs(RefusingApi(), "shop", refusal="another cloud")
-    for ask in (claims.check_allowed, lambda: claims.create_persistent_volume(new_volume())):
+    pvcs = KubePvcs(RefusingApi(), "shop", refusal="another cloud")
+    for ask in (pvcs.check_allowed, lambda: pvcs.create_persistent_volume(new_volume())):
         with pytest.raises(Forbidden, match="another cloud") as refused:
             ask()
         assert refused.value.reason == "ClaimsNotAllowed"
@@ -232,7 +232,7 @@ def test_the_drivers_cloud_does(auth_url: str) -> None:
         ("Apply", ["app", "cinderbank.io/restore-uid"], {}, False),
     ],
 )
-def test_a_restore_manages_a_claim_until_it_has_only_its_label(
+def test_a_restore_manages_a_pvc_until_it_has_only_its_label(
     operation: str, labels: list[str], more: dict[str, Any], is_managed: bool
 ) -> None:
     fields = {"f:metadata": {"f:labels": {f"f:{each}": {} for each in labels}}, **more}

@@ -4,7 +4,7 @@ from cinderbank.kube.pvc.client import persistent_volume_body, persistent_volume
 from cinderbank.kube.pvc.driver_options import class_facts
 from cinderbank.runs.pvc.interface import CSI_DRIVER, NewPersistentVolume, NewPvc, PvcVolume, ReclaimPolicy
 
-CLAIM = PvcVolume("data", "restored-1", "fast", ("ReadWriteOnce",))
+PVC = PvcVolume("data", "restored-1", "fast", ("ReadWriteOnce",))
 CLASS = {
     "metadata": {"name": "fast"},
     "provisioner": CSI_DRIVER,
@@ -25,7 +25,7 @@ def test_the_options_of_a_class_reach_the_persistent_volume_and_its_successor():
     found = class_facts(CLASS)
     assert (found.volume_type, found.zones, found.fs_type, found.deletes) == ("ssd", ("az1",), "xfs", True)
     wanted = NewPersistentVolume(
-        claim=CLAIM,
+        pvc=PVC,
         volume_id="id",
         size_gib=2,
         reclaim_policy=ReclaimPolicy.DELETE,
@@ -56,7 +56,7 @@ def test_the_class_of_another_driver_is_not_used():
     assert class_facts({**CLASS, "provisioner": "nfs.csi.k8s.io"}) is None
 
 
-def test_a_claim_that_is_created_again_still_matches_its_manifest():
+def test_a_pvc_that_is_created_again_still_matches_its_manifest():
     source = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
     spec = {"resources": {"requests": {"storage": "500Mi"}}, "dataSourceRef": source, "volumeName": "pvc-old"}
     spec["selector"] = {"matchLabels": {"disk": "db"}}
@@ -64,12 +64,12 @@ def test_a_claim_that_is_created_again_still_matches_its_manifest():
     old = pvc_facts(
         {"metadata": {"namespace": "shop", "name": "data", "uid": "u", "ownerReferences": [owner]}, "spec": spec}
     )
-    body = pvc_body(NewPvc(CLAIM, 1, "1", old.fields))
+    body = pvc_body(NewPvc(PVC, 1, "1", old.fields))
     assert {name: body["spec"][name] for name in spec} == {**spec, "volumeName": "restored-1"}
     assert body["metadata"]["ownerReferences"] == [{**owner, "blockOwnerDeletion": False}]
 
 
-def test_a_claim_names_its_volume_unless_kubernetes_has_chosen_it():
+def test_a_pvc_names_its_volume_unless_kubernetes_has_chosen_it():
     def names_volume(*keys):
         noted = {f"pv.kubernetes.io/{each}": "yes" for each in keys}
         return pvc_facts({"metadata": {"namespace": "a", "name": "b", "uid": "u", "annotations": noted}}).names_volume

@@ -21,7 +21,7 @@ from tests.fakes.context import FakeContext
 SOURCE = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
 
 
-def claim(number, **spec):
+def pvc(number, **spec):
     metadata = {"namespace": "team", "name": f"data-{number}", "uid": f"uid-{number}", "resourceVersion": str(number)}
     return {"metadata": metadata, "spec": {"dataSourceRef": SOURCE, **spec}}
 
@@ -36,7 +36,7 @@ class PvcApiServer:
         self.requests.append("list")
         for first in range(0, self.count, LIST_PAGE_SIZE):
             numbers = range(first, min(first + LIST_PAGE_SIZE, self.count))
-            items = [claim(each, volumeName="pv" if each else None) for each in numbers]
+            items = [pvc(each, volumeName="pv" if each else None) for each in numbers]
             yield {"metadata": {"resourceVersion": "100"}, "items": items}
 
     def watch(self, path, version, seconds):
@@ -53,11 +53,7 @@ class PvcApiServer:
 def test_it_lists_once_and_continues_where_it_was():
     server, seen = PvcApiServer(), []
     watch = PvcWatch(server, "", lambda is_gone, raw: seen.append((is_gone, raw["kind"], raw["metadata"]["name"])))
-    server.events = [
-        ("ADDED", claim(101)),
-        ("DELETED", claim(102)),
-        ("BOOKMARK", {"metadata": {"resourceVersion": "110"}}),
-    ]
+    server.events = [("ADDED", pvc(101)), ("DELETED", pvc(102)), ("BOOKMARK", {"metadata": {"resourceVersion": "110"}})]
     assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, False)
     assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, True)
     server.error = Unavailable("no answer")
@@ -108,7 +104,7 @@ def test_a_new_cluster_without_events_is_watched(monkeypatch):
     assert watch.is_current
 
 
-def test_of_many_claims_only_those_that_wait_take_memory():
+def test_of_many_pvcs_only_those_that_wait_take_memory():
     woken = []
     populator = Populator(FakeContext(), woken.append, lambda namespace: True)
     watch = PvcWatch(PvcApiServer(10_000), "", lambda is_gone, raw: populator.see(raw))
@@ -117,8 +113,8 @@ def test_of_many_claims_only_those_that_wait_take_memory():
     try:
         watch.follow()
         gc.collect()
-        kept_bytes, most_bytes = tracemalloc.get_traced_memory()
+        kept_bytes, max_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
     assert [each.name for each in woken] == ["data-0"]
-    assert kept_bytes < 200_000 and most_bytes < 2_000_000
+    assert kept_bytes < 200_000 and max_bytes < 2_000_000

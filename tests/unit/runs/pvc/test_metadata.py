@@ -48,7 +48,7 @@ def test_a_copy_loses_the_marks_of_its_owner_and_keeps_the_others():
 
 
 @pytest.mark.parametrize("value", ["", "\N{GRINNING FACE}\n" * 50, "x" * 5000], ids=len)
-def test_whatever_a_claim_has_fits_into_tags_and_status(value):
+def test_whatever_a_pvc_has_fits_into_tags_and_status(value):
     found = portable_metadata({"app": "db"}, {f"Example.org/{number}": value for number in range(2000)})
     tags = metadata_tags(found)
     assert found.labels == {"app": "db"} and found.annotations and found.left_out[-1] == OTHER_KEYS

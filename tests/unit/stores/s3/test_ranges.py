@@ -57,7 +57,7 @@ def is_last_range(request):
 def test_ranges_give_the_object_and_keep_their_connections(server, requests):
     with client(server, requests) as store:
         assert [store.get_in_ranges("key", SIZE + 40, SIZE) for _ in range(3)] == [BODY] * 3
-        assert store.limiter.pace.carried_bytes > 2 * SIZE
+        assert store.limiter.state.carried_bytes > 2 * SIZE
     assert asked(server) == (12, 0)
     assert server.connections <= (requests or 4)
 
@@ -161,7 +161,7 @@ def test_a_restore_that_starts_with_more_requests_than_chunks_uses_ranges(tmp_pa
         bank.open_session(SITE, BACKUP, VOLUME)
         transfer = replace(backup_transfer(content), image=devices[0])
         run_backup(transfer, bank, None, meter, Geometry(len(content), 1 << 20))
-        bank.seal(SITE, BACKUP, VOLUME)
+        bank.commit(SITE, BACKUP, VOLUME)
         store.limiter.ranges = 1
         run_restore(RestoreTransfer(SITE, BACKUP, 1, devices[1], len(content)), bank_on(store, keks=keks), None, meter)
         assert asked(server)[0] == 4
@@ -174,4 +174,4 @@ def test_only_a_repeated_reset_lowers_the_number_of_requests(server, resets, all
     server.rules.append(lambda _: next(answers, None))
     with client(server, 32) as store:
         assert store.get("key", SIZE) == BODY
-        assert store.limiter.pace.allowed == allowed
+        assert store.limiter.state.allowed == allowed

@@ -21,11 +21,11 @@ BACKENDS = ("rbd", "nfs")
 DEFAULT_BACKENDS = {"a": "rbd", "b": "nfs"}
 
 
-class RigIsDown(Exception):
+class EnvironmentIsDown(Exception):
     """There is no rig in this clone."""
 
 
-class Rig:
+class RealEnvironment:
     """The rig of one clone. `Rig.open()` for a rig that is up; `Rig.make()` begins one."""
 
     def __init__(self, state: Path, chosen: ports.Ports, parts: Sequence[Part]) -> None:
@@ -40,15 +40,15 @@ class Rig:
                 self.supervisor.add(service)
 
     @classmethod
-    def open(cls, state: Path = STATE) -> Rig:
-        """The rig that an `up` has made or begun; RigIsDown when there is none."""
+    def open(cls, state: Path = STATE) -> RealEnvironment:
+        """The rig that an `up` has made or begun; EnvironmentIsDown when there is none."""
         chosen = ports.load(state)
         if chosen is None:
-            raise RigIsDown(f"no rig in {state}; make one: python3 -m tests.environment up")
+            raise EnvironmentIsDown(f"no rig in {state}; make one: python3 -m tests.environment up")
         return cls(state, chosen, _all_parts())
 
     @classmethod
-    def make(cls, state: Path = STATE) -> Rig:
+    def make(cls, state: Path = STATE) -> RealEnvironment:
         """The rig of this clone, begun now if there is none: chooses ports and back ends."""
         return cls(state, ports.choose(state), _all_parts())
 

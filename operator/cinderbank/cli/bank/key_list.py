@@ -26,7 +26,7 @@ class KeyListOptions(ResultOptions):
 
 
 @options(KeyListOptions, BUCKET_TIME, ALL_NAMESPACES, *BANK_AND_OUTPUT)
-def key_ls(arguments: KeyListOptions) -> int:
+def key_list(arguments: KeyListOptions) -> int:
     """List the data keys of a bank, and the encryption keys that decrypt each one.
 
     The OPENED column shows whether one of your configured keys decrypts the data

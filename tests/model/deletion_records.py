@@ -4,15 +4,15 @@ from collections.abc import Generator, Set
 
 from tests.model.families import family_of
 from tests.model.place import ModelLocation
-from tests.model.store import Key, Request, Roll, volume_of
+from tests.model.store import DeletionRecord, Key, Request, volume_of
 
 
-def read_all(place: ModelLocation, volume: int) -> Generator[Request, None, dict[Key, Roll]]:
+def read_all(place: ModelLocation, volume: int) -> Generator[Request, None, dict[Key, DeletionRecord]]:
     """Those of the volume's family."""
     return (yield from read_at(place, (yield from family_of(place, volume))))
 
 
-def read_at(place: ModelLocation, volumes: Set[int]) -> Generator[Request, None, dict[Key, Roll]]:
+def read_at(place: ModelLocation, volumes: Set[int]) -> Generator[Request, None, dict[Key, DeletionRecord]]:
     found = {}
     for volume in sorted(volumes):
         yield Request("LIST", "roll")
@@ -32,59 +32,59 @@ def make_for_families(place: ModelLocation, deleted: Set[int], rows: int):
     def read_families():
         for volume in sorted(set(map(volume_of, deleted))):
             if not any(volume in family for family, _ in families):
-                family = (yield from family_of(place, volume)) if rules.rolls_cover_the_family else {volume}
+                family = (yield from family_of(place, volume)) if rules.deletion_records_cover_the_family else {volume}
                 families.append((family, (yield from read_at(place, family))))
 
-    if not rules.links_are_read_after_the_tombs:
+    if not rules.links_are_read_after_the_tombstones:
         yield from read_families()
-    tombs = {key.session for key in (yield from store.listed("tomb", rows))} | deleted
+    tombstones = {key.session for key in (yield from store.listed("tomb", rows))} | deleted
     yield from read_families()
     volumes = set().union(*(family for family, _ in families))
     sessions = yield from _writers(place, volumes, rows)
     for volume in sorted(volumes):
         sessions |= {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
-    if (yield from list_tombs(place, volumes, rows)) - tombs:
+    if (yield from list_tombstones(place, volumes, rows)) - tombstones:
         return None
     made = []
     for family, older in families:
         own = {each for each in deleted if volume_of(each) in family}
         known = {each for each in sessions if volume_of(each) in family}
-        over = own.union(known & tombs, *(roll.over for roll in older.values()))
-        live = known.union(*(roll.live for roll in older.values())) - tombs
+        over = own.union(known & tombstones, *(deletion_record.over for deletion_record in older.values()))
+        live = known.union(*(deletion_record.live for deletion_record in older.values())) - tombstones
         name = Key(f"roll/{volume_of(min(own))}", min(own))
-        made.append((name, Roll(frozenset(live), frozenset(over)), list(older)))
-    return made, volumes, tombs
+        made.append((name, DeletionRecord(frozenset(live), frozenset(over)), list(older)))
+    return made, volumes, tombstones
 
 
 def make(
     place: ModelLocation, volume: int, deleted: Set[int], rows: int = 3
-) -> Generator[Request, None, tuple[Roll, list[Key], set[int]] | None]:
+) -> Generator[Request, None, tuple[DeletionRecord, list[Key], set[int]] | None]:
     """The roll, the older ones that it takes the place of, the tombs that it knows. None: begin again."""
     rules, store = place.protocol, place.store
     older = yield from read_all(place, volume)
-    tombs = set(deleted)
-    if rules.tombs_are_listed_first:
-        tombs |= yield from list_tombs(place, {volume}, rows)
+    tombstones = set(deleted)
+    if rules.tombstones_are_listed_first:
+        tombstones |= yield from list_tombstones(place, {volume}, rows)
     if rules.intents_are_read_before_manifests:
         known = yield from _writers(place, {volume}, rows)
         known |= {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
     else:
         known = {key.session for key in (yield from store.listed(f"manifest/{volume}", rows))}
         known |= yield from _writers(place, {volume}, rows)
-    again = yield from list_tombs(place, {volume}, rows)
-    if not rules.tombs_are_listed_first:
-        tombs |= again
-    elif rules.tombs_are_listed_again and again - tombs:
+    again = yield from list_tombstones(place, {volume}, rows)
+    if not rules.tombstones_are_listed_first:
+        tombstones |= again
+    elif rules.tombstones_are_listed_again and again - tombstones:
         return None
-    over = set(deleted) | (known & tombs)
-    for roll in older.values():
-        over |= roll.over
-        if rules.members_of_older_rolls_stay:
-            known |= roll.live
-    return Roll(frozenset(known - tombs), frozenset(over)), list(older), tombs
+    over = set(deleted) | (known & tombstones)
+    for deletion_record in older.values():
+        over |= deletion_record.over
+        if rules.members_of_older_deletion_records_stay:
+            known |= deletion_record.live
+    return DeletionRecord(frozenset(known - tombstones), frozenset(over)), list(older), tombstones
 
 
-def list_tombs(place: ModelLocation, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
+def list_tombstones(place: ModelLocation, volumes: Set[int], rows: int) -> Generator[Request, None, set[int]]:
     keys = yield from place.store.listed("tomb", rows)
     return {key.session for key in keys if volume_of(key.session) in volumes}
 

@@ -1,6 +1,6 @@
 """Compares the rights that deploy/ gives to the operator with the requests that it sent during the tests.
 
-`python -m tests.rights`, after the other suites. It finds rights that no request has used, and requests that were
+`python -m tests.permissions`, after the other suites. It finds rights that no request has used, and requests that were
 refused because a right is missing. The exit code is 1 if there are any.
 """
 
@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from tests.environment import kubernetes
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
 MANIFESTS = (
@@ -81,14 +81,14 @@ def asked(folder: Path) -> Iterator[tuple[Right, bool]]:
 
 
 def main() -> int:
-    rights = granted()
+    permissions = granted()
     counts: Counter[tuple[Right, bool]] = Counter()
-    for cluster in kubernetes.clusters(Rig.open()):
+    for cluster in kubernetes.clusters(RealEnvironment.open()):
         counts.update(asked(cluster.folder))
-    for right in sorted(rights):
+    for right in sorted(permissions):
         print(f"{counts[right, True]:8} {right}")
-    unused = sorted(right for right in rights - MAY_BE_UNUSED if not counts[right, True])
-    lacking = sorted({right for right, is_allowed in counts if not is_allowed} - rights)
+    unused = sorted(right for right in permissions - MAY_BE_UNUSED if not counts[right, True])
+    lacking = sorted({right for right, is_allowed in counts if not is_allowed} - permissions)
     for right in unused:
         print(f"never used: {right}")
     for right in lacking:

@@ -1,4 +1,4 @@
-"""Tests how part `nights` records disks, and what it makes of its counts."""
+"""Tests how part `days` records disks, and what it makes of its counts."""
 
 import random
 import re
@@ -21,18 +21,18 @@ from tests.unit.bench.test_report import part
 MIB = 1 << 20
 
 
-def test_a_replay_gives_the_disk_of_each_night(tmp_path: Path) -> None:
+def test_a_replay_gives_the_disk_of_each_day(tmp_path: Path) -> None:
     disk, copy, chance = tmp_path / "disk", tmp_path / "copy", random.Random(1)
     for path in (disk, copy):
         path.write_bytes(bytes(1100 * BLOCK_BYTES))
     recorder = Recorder(disk, tmp_path)
-    for night, numbers in enumerate(([0, 1, 5, 1023, 1024, 1099], [], [1, 7])):
+    for day, numbers in enumerate(([0, 1, 5, 1023, 1024, 1099], [], [1, 7])):
         with open(disk, "r+b") as file:
             for number in numbers:
                 file.seek(number * BLOCK_BYTES + 100)
                 file.write(chance.randbytes(9))
-        recorder.note(night)
-        changes = recording.changes(tmp_path, night)
+        recorder.note(day)
+        changes = recording.changes(tmp_path, day)
         changes.write(copy)
         assert changes.numbers.tolist() == numbers
         assert copy.read_bytes() == disk.read_bytes()
@@ -46,15 +46,15 @@ def test_a_moved_block_stays_in_its_chunk() -> None:
 def month(workload: str, own_mib: int) -> list[Measurement]:
     stored = {names.OWN: (100, own_mib - 1, own_mib + 1), names.ZSTD: (90, 10, 20), names.RESTIC: (95, 80)}
     counts = {names.CHANGED_BYTES: 9 * MIB, names.REQUESTS: 50, names.OBJECTS: 400}
-    nights = [
-        Measurement(names.NIGHT, tool, workload, night, counts={**counts, names.STORED_BYTES: mib * MIB})
+    days = [
+        Measurement(names.DAY, tool, workload, day, counts={**counts, names.STORED_BYTES: mib * MIB})
         for tool, sizes in stored.items()
-        for night, mib in enumerate(sizes)
+        for day, mib in enumerate(sizes)
     ]
-    return [*nights, Measurement(names.RESTORE, names.OWN, workload)]
+    return [*days, Measurement(names.RESTORE, names.OWN, workload)]
 
 
-def test_the_means_of_the_nights_after_the_first_are_compared() -> None:
+def test_the_means_of_the_days_after_the_first_are_compared() -> None:
     results = {
         "nights": part("nights", *month(names.PG_LIGHT, 10), *month(names.DELETED, 50), *month(names.TRIMMED, 5))
     }
@@ -66,18 +66,18 @@ def test_the_means_of_the_nights_after_the_first_are_compared() -> None:
     assert re.search(r"trim[^.|]* 90 %", text)
 
 
-def test_nights_that_were_not_restored_have_no_ratio() -> None:
-    *nights, restore = month(names.SYSTEM, 10)
-    values, missing = figures({"nights": part("nights", *nights, replace(restore, error="other bytes"))})
+def test_days_that_were_not_restored_have_no_ratio() -> None:
+    *days, restore = month(names.SYSTEM, 10)
+    values, missing = figures({"nights": part("nights", *days, replace(restore, error="other bytes"))})
     assert values["night_system_vs_cinder_backup"] is None
     assert "other bytes" in missing["night_system_vs_cinder_backup"]
 
 
-def test_the_year_is_that_of_the_worst_workload_in_its_last_night() -> None:
+def test_the_year_is_that_of_the_worst_workload_in_its_last_day() -> None:
     rows = [
-        Measurement(action, names.OWN, workload, night, counts={names.REQUESTS: count, names.FETCHED_BYTES: count**2})
+        Measurement(action, names.OWN, workload, day, counts={names.REQUESTS: count, names.FETCHED_BYTES: count**2})
         for workload, last in zip(names.YEAR_WORKLOADS, (11, 12, 10), strict=True)
-        for night, aged in ((337, 13), (365, last))
+        for day, aged in ((337, 13), (365, last))
         for action, count in ((names.YEAR, aged), (names.YEAR_FIRST, 10))
     ]
     values = figures({"nights": part("nights", *rows)})[0]

@@ -53,7 +53,7 @@ class ListOptions(FilterOptions):
     ALL_NAMESPACES,
     *BANK_AND_OUTPUT,
 )
-def ls(arguments: ListOptions) -> int:
+def list_backups(arguments: ListOptions) -> int:
     """List the backups of all sites, newest first.
 
     STATE is Degraded if a check has found damage. The volume, PVC and server
@@ -126,7 +126,7 @@ def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage
             "state": entry.health(damage),
             "problem": entry.problem,
             "name": point and point.name,
-            "claim": point and point.claim and "/".join(point.claim),
+            "claim": point and point.pvc and "/".join(point.pvc),
             "lockedUntil": entry.locked_until,
             "origin": point and describe_restore_origin(point.metadata),
             "server": server_name,

@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 import pytest
 
 from tests.e2e.conftest import make_scene
-from tests.e2e.test_pvcs import claim, driver  # noqa: F401  (a fixture)
+from tests.e2e.test_pvcs import driver, pvc_manifest  # noqa: F401  (a fixture)
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Refused
 from tests.fixtures.person import Person
@@ -20,9 +20,9 @@ from tests.fixtures.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.nightly, pytest.mark.alone, pytest.mark.usefixtures("driver")]
 
-SECONDS, SWAPS = 600, 30
+SECONDS, ROLLBACKS = 600, 30
 LABELS = {"app": "db"}
-CLAIMS = ("data-db-0", "data-db-1", "files")
+PVCS = ("data-db-0", "data-db-1", "files")
 
 
 class Node(StandInNode):
@@ -40,7 +40,7 @@ class Node(StandInNode):
             ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": time.strftime("%FT%TZ", time.gmtime())}
             self.cluster.request("PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": [ready]}})
 
-    def _claims(self, pod):
+    def _pvcs(self, pod):
         path = f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/"
         names = (each["persistentVolumeClaim"]["claimName"] for each in pod["spec"]["volumes"])
         found = [self.cluster.request("GET", path + name) for name in names]
@@ -48,13 +48,13 @@ class Node(StandInNode):
         return found if is_usable else []
 
     def _sync(self, pod):
-        if "nodeName" in pod["spec"] or self._claims(pod):
+        if "nodeName" in pod["spec"] or self._pvcs(pod):
             super()._sync(pod)
 
     def _start(self, pod):
-        claims = self._claims(pod)
-        self.starts += [each["spec"]["volumeName"] for each in claims]
-        return super()._start(pod) if claims else None
+        pvcs = self._pvcs(pod)
+        self.starts += [each["spec"]["volumeName"] for each in pvcs]
+        return super()._start(pod) if pvcs else None
 
     def _report(self, pod, path, phase, state):
         super()._report(pod, path, phase, state)
@@ -72,12 +72,12 @@ class RacingApplication:
         until(lambda: node.running() == 3, SECONDS, "the Pods")
         team.run("label", "pvc", "--all", "backup=nightly")
         team.run("annotate", "pvc", "--all", "owner=shop")
-        person.runs("backup", *(f"--pvc={name}" for name in CLAIMS), "--wait")
+        person.runs("backup", *(f"--pvc={name}" for name in PVCS), "--wait")
         self.known = self.volumes()
 
     def manifests(self):
         def sized(name):
-            found = claim(name, "cinder")
+            found = pvc_manifest(name, "cinder")
             found["metadata"]["labels"] = LABELS
             found["spec"]["resources"]["requests"]["storage"] = f"{self.gib}Gi"
             return found
@@ -127,7 +127,7 @@ class RacingApplication:
         found = self.team.items("vrs")
         return [each for each in found if "swap" in each.get("status", {}) and "outcome" not in each["status"]]
 
-    def swap(self, *words, meanwhile=None, code=0):
+    def rollback(self, *words, meanwhile=None, code=0):
         """`meanwhile` is called after the last check, while the Pods end. Returns the output of the command."""
         before, self.node.starts, self.node.answers = self.volumes(), [], meanwhile is None
         with self.person.running("rollback", *words, "--yes") as command:
@@ -152,7 +152,7 @@ class RacingApplication:
             )
         return " ".join(command.log.read_text().split())
 
-    def undo_of_last_swap(self):
+    def undo_of_last_rollback(self):
         done = [it for it in self.team.items("vrs") if it["status"]["phase"] == "Completed" and "swap" in it["status"]]
         return "--undo", f"restore/{max(done, key=lambda it: it['status']['swap']['time'])['metadata']['name']}"
 
@@ -166,7 +166,7 @@ def app(stage, a, b, driver, tmp_path_factory):  # noqa: F811
     with closing(Node(a.site.cluster, team.name, folder, f"node-{team.name}")) as node:
         node.start()
         found = RacingApplication(team, node, Person(a.site, team, folder / "person"))
-        found.swap(*REPLACE)
+        found.rollback(*REPLACE)
         yield found
         node.answers = True
         team.run("delete", "statefulset,deployment,pvc", "--all")
@@ -178,12 +178,12 @@ def app(stage, a, b, driver, tmp_path_factory):  # noqa: F811
             team.patch("pv", each["metadata"]["name"], {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
 
 
-def test_a_quota_that_is_full_admits_the_swap_and_one_that_is_exceeded_stops_its_plan(app):
+def test_a_quota_that_is_full_admits_the_rollback_and_one_that_is_exceeded_stops_its_plan(app):
     for limit, code in (("2Gi", 1), ("3Gi", 0)):
         hard = {"requests.storage": limit}
         app.team.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": hard}})
         app.team.wait("quota", "q", lambda it: it["status"].get("hard") == it["spec"]["hard"], seconds=SECONDS)
-        assert ("limits requests.storage to 2Gi" in app.swap(*app.undo_of_last_swap(), code=code)) == bool(code)
+        assert ("limits requests.storage to 2Gi" in app.rollback(*app.undo_of_last_rollback(), code=code)) == bool(code)
     app.team.delete("quota", "q")
 
 
@@ -193,16 +193,18 @@ def test_a_cancel_after_the_pvcs_are_deleted_puts_the_old_volumes_back(app, undo
         app.person.runs("cancel", f"restore/{app.at_work()[0]['metadata']['name']}")
 
     with app.synced_every_second():
-        assert "reverted" in app.swap(*(app.undo_of_last_swap() if undoes else REPLACE), meanwhile=cancel, code=1)
+        assert "reverted" in app.rollback(
+            *(app.undo_of_last_rollback() if undoes else REPLACE), meanwhile=cancel, code=1
+        )
 
 
 def test_the_guard_holds_while_the_operator_is_dead(app, a):
-    def lose_the_claims():
+    def lose_the_pvcs():
         a.operator.kill()
         app.request(5)
         app.node.answers = True
         app.team.run("delete", "pods,events", "--all")
-        for name in CLAIMS:
+        for name in PVCS:
             app.team.patch("pvc", name, {"metadata": {"finalizers": None}})
 
         def is_refused():
@@ -214,20 +216,20 @@ def test_the_guard_holds_while_the_operator_is_dead(app, a):
         a.operator.start()
 
     with app.synced_every_second():
-        app.swap(*app.undo_of_last_swap(), meanwhile=lose_the_claims)
+        app.rollback(*app.undo_of_last_rollback(), meanwhile=lose_the_pvcs)
     app.request(1)
 
 
 @pytest.mark.parametrize("is_synced", [False, True], ids=["StatefulSet", "GitOps"])
-def test_no_pod_starts_on_an_empty_volume_in_thirty_swaps(app, is_synced):
+def test_no_pod_starts_on_an_empty_volume_in_thirty_rollbacks(app, is_synced):
     """In every third swap the template stops fitting after the last check. The next swap is then refused first."""
     with app.synced_every_second() if is_synced else nullcontext():
-        for number in range(SWAPS):
-            words = REPLACE if number % 10 == 9 else app.undo_of_last_swap()
-            said = app.swap(*words, meanwhile=None if number % 3 else lambda: app.request(5))
+        for number in range(ROLLBACKS):
+            words = REPLACE if number % 10 == 9 else app.undo_of_last_rollback()
+            said = app.rollback(*words, meanwhile=None if number % 3 else lambda: app.request(5))
             assert "The Pods are ready again" in said
             if app.gib == 5:
-                assert "does not match" in app.swap(*app.undo_of_last_swap(), code=1)
+                assert "does not match" in app.rollback(*app.undo_of_last_rollback(), code=1)
                 app.request(1)
     ours = {
         it["metadata"]["name"] for it in app.team.items("pv") if it["spec"]["claimRef"]["namespace"] == app.team.name

@@ -11,19 +11,19 @@ from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts, Pod
 from cinderbank.runs.reconcile import reconcile_run
 from tests.builders import restore_record
 from tests.crash.simulation import OLD, RestoreSimulation
-from tests.fakes.claims import NAMESPACE, FakeClaims
 from tests.fakes.faults import Crash
+from tests.fakes.pvcs import NAMESPACE, FakePvcs
 from tests.fakes.records import FakeObject
 from tests.fakes.transfers import FakeTransfers
 
 
 @dataclass
-class Application(FakeClaims):
-    """A StatefulSet, or with `makes_claims` False a Deployment. A claim without a reserved volume is provisioned."""
+class Application(FakePvcs):
+    """A StatefulSet, or with `makes_pvcs` False a Deployment. A claim without a reserved volume is provisioned."""
 
     wanted: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """The claims of each Pod."""
-    makes_claims: bool = True
+    makes_pvcs: bool = True
     starts: list[tuple[str, tuple[str, ...]]] = field(default_factory=list)
     """Each start of a Pod, with its Cinder volumes."""
     provisioned: list[str] = field(default_factory=list)
@@ -37,16 +37,16 @@ class Application(FakeClaims):
     _ends: dict[str, datetime] = field(default_factory=dict)
 
     def install(self, **pods: tuple[str, ...]) -> None:
-        self.wanted, makes, self.makes_claims = pods, self.makes_claims, True
+        self.wanted, makes, self.makes_pvcs = pods, self.makes_pvcs, True
         self._settle()
         self._settle()
-        self.makes_claims = makes
+        self.makes_pvcs = makes
 
-    def volume_of(self, claim: str) -> str:
-        return self.volumes[self.claims[claim].volume_name].volume_handle
+    def volume_of(self, pvc: str) -> str:
+        return self.volumes[self.pvcs[pvc].volume_name].volume_handle
 
-    def fits(self, claim, volume) -> bool:
-        return volume.name != self.unbindable and super().fits(claim, volume)
+    def fits(self, pvc, volume) -> bool:
+        return volume.name != self.unbindable and super().fits(pvc, volume)
 
     def _settle(self) -> None:
         now = self.cloud.clock.now()
@@ -55,48 +55,48 @@ class Application(FakeClaims):
             if pod.deleting and self._ends.setdefault(pod.uid, now + grace) <= now:
                 del self.pods[name]
         self._finish_deletions()
-        for name in (claim for of in self.wanted.values() for claim in of):
-            if self.makes_claims and name not in self.claims and name not in self.guarded:
-                self.add_claim(name, requested_bytes=GIB, labels={"app": "db"}, fields='{"resources": {}}')
+        for name in (pvc for of in self.wanted.values() for pvc in of):
+            if self.makes_pvcs and name not in self.pvcs and name not in self.guarded:
+                self.add_pvc(name, requested_bytes=GIB, labels={"app": "db"}, fields='{"resources": {}}')
         super()._settle()
-        for claim in [each for each in self.claims.values() if not each.volume_name and not each.wants_other_data]:
-            free = [it for it in self.volumes.values() if it.claim_name == claim.name and not it.claim_uid]
-            if not any(self.fits(claim, each) for each in free):
-                self._provision(claim)
+        for pvc in [each for each in self.pvcs.values() if not each.volume_name and not each.wants_other_data]:
+            free = [it for it in self.volumes.values() if it.pvc_name == pvc.name and not it.pvc_uid]
+            if not any(self.fits(pvc, each) for each in free):
+                self._provision(pvc)
         self.ever_bound |= {each.volume_handle for each in self.volumes.values() if each.phase == "Bound"}
         for name, of in self.wanted.items():
-            claims = [self.claims.get(each) for each in of]
-            owner = "db" * self.makes_claims
-            if owner and name not in self.pods and any(each and each.deleting for each in claims):
+            pvcs = [self.pvcs.get(each) for each in of]
+            owner = "db" * self.makes_pvcs
+            if owner and name not in self.pods and any(each and each.deleting for each in pvcs):
                 self.backing_off.add(owner)
             if (
                 owner not in self.backing_off
                 and name not in self.pods
-                and all(each and each.phase == "Bound" and not each.deleting for each in claims)
+                and all(each and each.phase == "Bound" and not each.deleting for each in pvcs)
             ):
                 self.starts.append((name, tuple(map(self.volume_of, of))))
                 self.pods[name] = PodFacts(name, self._uid(), stateful_set=owner), of
                 self.mixed |= len({sum(it == pod for it, _ in self.starts) for pod in self.pods}) > 1
 
-    def _provision(self, claim) -> None:
-        name = f"pvc-{claim.uid}"
+    def _provision(self, pvc) -> None:
+        name = f"pvc-{pvc.uid}"
         self.provisioned.append(name)
         self.cloud.add_volume(name)
-        self.claims[claim.name] = replace(claim, volume_name=name, phase="Bound")
+        self.pvcs[pvc.name] = replace(pvc, volume_name=name, phase="Bound")
         self.volumes[name] = PersistentVolumeFacts(
-            *(name, self._uid(), "Bound", CSI_DRIVER, VolumeId(name), NAMESPACE, claim.name, claim.uid),
-            access_modes=claim.access_modes,
-            size_gib=-(-claim.requested_bytes // GIB),
+            *(name, self._uid(), "Bound", CSI_DRIVER, VolumeId(name), NAMESPACE, pvc.name, pvc.uid),
+            access_modes=pvc.access_modes,
+            size_gib=-(-pvc.requested_bytes // GIB),
             reclaim_policy=ReclaimPolicy.DELETE,
         )
 
 
-class Swaps(RestoreSimulation):
+class Rollbacks(RestoreSimulation):
     """Several restores of one backup, on one cloud. They see each other as they were `lag` rounds ago."""
 
-    def __init__(self, lag: int = 0, *, makes_claims: bool = True) -> None:
+    def __init__(self, lag: int = 0, *, makes_pvcs: bool = True) -> None:
         super().__init__(OLD)
-        self.claims: Application = Application(self.cloud, self.faults, makes_claims=makes_claims)
+        self.pvcs: Application = Application(self.cloud, self.faults, makes_pvcs=makes_pvcs)
         self.has_guard = True
         """False: it fails after the checks, as during the restart of an API server."""
         self.restores: dict[str, FakeObject] = {}
@@ -104,29 +104,29 @@ class Swaps(RestoreSimulation):
         self._due: dict[str, datetime | None] = {}
         self._views: list[list[PeerRestore]] = [[]] * (lag + 1)
 
-    def add(self, name: str, claim: PvcRequest, **request) -> FakeObject:
+    def add(self, name: str, pvc: PvcRequest, **request) -> FakeObject:
         record = restore_record()
         identity = replace(record.identity, namespace=NAMESPACE, name=name, uid=f"uid-{name}")
-        record = replace(record, identity=identity, request=replace(record.request, claim=claim, **request))
+        record = replace(record, identity=identity, request=replace(record.request, pvc=pvc, **request))
         self.restores[name], self._jobs[name] = FakeObject(record, self.faults), FakeTransfers(self.cloud, self.bank)
         self._due[name] = self.clock.now()
         return self.restores[name]
 
-    def swap(self, order: str, *claims: str, undoes: str = "", size: int = 0) -> list[FakeObject]:
+    def rollback(self, order: str, *pvcs: str, undoes: str = "", size: int = 0) -> list[FakeObject]:
         """One set, as `cinderbank rollback` orders it."""
         return [
             self.add(
-                f"{order}-{claim}",
+                f"{order}-{pvc}",
                 PvcRequest(
-                    claim,
+                    pvc,
                     reclaim_policy=ReclaimPolicy.INHERIT,
                     mode=PvcMode.REPLACE,
-                    old_volume=self.claims.claims[claim].volume_name,
-                    set=RollbackSet(order, size or len(claims)),
+                    old_volume=self.pvcs.pvcs[pvc].volume_name,
+                    set=RollbackSet(order, size or len(pvcs)),
                 ),
-                undoes=UndoSource(f"{undoes}-{claim}") if undoes else None,
+                undoes=UndoSource(f"{undoes}-{pvc}") if undoes else None,
             )
-            for claim in claims
+            for pvc in pvcs
         ]
 
     def edit(self, stored: FakeObject, **changes) -> None:
@@ -136,10 +136,10 @@ class Swaps(RestoreSimulation):
     def _peers(self) -> list[PeerRestore]:
         found = []
         for number, (name, stored) in enumerate(self.restores.items()):
-            asked, memory = stored.record.request.claim, stored.record.memory
+            asked, state = stored.record.request.pvc, stored.record.state
             if not stored.gone and not stored.record.request.dry_run:
-                ended = (memory.outcome.phase, memory.outcome.final) if memory.outcome else ("", False)
-                stage, decision = (memory.swap.stage, memory.swap.decision) if memory.swap else (None, None)
+                ended = (state.outcome.phase, state.outcome.final) if state.outcome else ("", False)
+                stage, decision = (state.rollback.stage, state.rollback.decision) if state.rollback else (None, None)
                 found.append(
                     PeerRestore(
                         name, f"uid-{name}", f"{number:03}", asked.name, asked.mode, asked.set, stage, *ended, decision
@@ -148,19 +148,19 @@ class Swaps(RestoreSimulation):
         return found
 
     def _undone(self, name: str) -> UndoSource | None:
-        memory = self.restores[name].record.memory if name in self.restores else None
+        state = self.restores[name].record.state if name in self.restores else None
         return (
-            UndoSource(name, f"uid-{name}", memory.swap.old_volume)
-            if memory and memory.outcome and memory.swap
+            UndoSource(name, f"uid-{name}", state.rollback.old_volume)
+            if state and state.outcome and state.rollback
             else None
         )
 
     def _guard(self) -> None:
         records = [each.record for each in self.restores.values() if self.has_guard and not each.gone]
-        swapping = (it.memory for it in records if it.request.mode is PvcMode.REPLACE and not it.request.dry_run)
-        self.claims.guarded = {memory.claim.name for memory in swapping if memory.claim and not memory.outcome}
+        replacing = (it.state for it in records if it.request.mode is PvcMode.REPLACE and not it.request.dry_run)
+        self.pvcs.guarded = {state.pvc.name for state in replacing if state.pvc and not state.outcome}
 
-    def _tick(self, name: str) -> None:
+    def _reconcile(self, name: str) -> None:
         self.stored, self.transfers = self.restores[name], self._jobs[name]
         plain = self.world()
         self._guard()
@@ -186,12 +186,12 @@ class Swaps(RestoreSimulation):
             due = {name: at for name, at in self._due.items() if at and not self.restores[name].gone}
             if not due:
                 self._guard()
-                self.claims.pods_using("")
+                self.pvcs.pods_using("")
                 self._views = [self._peers()] * len(self._views)
                 return True
             self.clock.advance(max((min(due.values()) - self.clock.now()).total_seconds(), 0.01))
             for name in (name for name, at in due.items() if at <= self.clock.now()):
-                self._tick(name)
+                self._reconcile(name)
                 each()
                 if until():
                     return True
@@ -199,7 +199,7 @@ class Swaps(RestoreSimulation):
 
 
 def outcomes(restores) -> list[str]:
-    return [each.record.memory.outcome.reason for each in restores]
+    return [each.record.state.outcome.reason for each in restores]
 
 
 def condition(stored: FakeObject, kind: str):

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.status import ValidPolicy
-from cinderbank.policy.schedule import RunMemory
+from cinderbank.policy.schedule import ScheduleState
 
 
-def persist_memory(context: Context, state: ValidPolicy, memory: RunMemory) -> ValidPolicy:
-    """Write `memory` to the status before the next change, and return the updated state."""
-    status = state.before.remembering(memory)
+def persist_state(context: Context, state: ValidPolicy, schedule_state: ScheduleState) -> ValidPolicy:
+    """Write `schedule_state` to the status before the next change, and return the updated state."""
+    status = state.before.remembering(schedule_state)
     raw = context.writer.write_now(state.raw, status.dump())
     return replace(state, raw=raw, before=status)

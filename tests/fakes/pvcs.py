@@ -29,7 +29,7 @@ NAMESPACE = "shop"
 
 
 @dataclass
-class FakeClaims:
+class FakePvcs:
     """Binds a claim to its volume `bind_seconds` after both exist. Deletes according to the reclaim policy."""
 
     cloud: FakeCloud
@@ -38,7 +38,7 @@ class FakeClaims:
     zones: set[str] = field(default_factory=set)
     """Where the driver's nodes are."""
     allowed: bool = True
-    claims: dict[str, PvcFacts] = field(default_factory=dict)
+    pvcs: dict[str, PvcFacts] = field(default_factory=dict)
     volumes: dict[str, PersistentVolumeFacts] = field(default_factory=dict)
     made: list[NewPersistentVolume | NewPvc] = field(default_factory=list)
     strange_deletes: list[str] = field(default_factory=list)
@@ -56,18 +56,18 @@ class FakeClaims:
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
-    def add_claim(self, name: str, **changes: object) -> PvcFacts:
+    def add_pvc(self, name: str, **changes: object) -> PvcFacts:
         """Create a claim, as a user would."""
-        claim = PvcFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
-        self.claims[name] = replace(claim, **changes)  # type: ignore[arg-type]
-        return self.claims[name]
+        pvc = PvcFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
+        self.pvcs[name] = replace(pvc, **changes)  # type: ignore[arg-type]
+        return self.pvcs[name]
 
-    def add_bound_claim(self, name: str, volume_id: str, **changes: object) -> None:
+    def add_bound_pvc(self, name: str, volume_id: str, **changes: object) -> None:
         """A claim with a volume as the driver makes it."""
         volume_name = f"pvc-{name}"
-        claim = self.add_claim(name, phase="Bound", volume_name=volume_name, **changes)
+        pvc = self.add_pvc(name, phase="Bound", volume_name=volume_name, **changes)
         self.volumes[volume_name] = PersistentVolumeFacts(
-            volume_name, self._uid(), "Bound", CSI_DRIVER, volume_id, NAMESPACE, name, claim.uid, "xfs"
+            volume_name, self._uid(), "Bound", CSI_DRIVER, volume_id, NAMESPACE, name, pvc.uid, "xfs"
         )
 
     def _uid(self) -> str:
@@ -80,23 +80,23 @@ class FakeClaims:
         if not self.allowed:
             raise Forbidden("not from this cloud", reason="ClaimsNotAllowed")
 
-    def find_claim(self, name: str) -> PvcFacts | None:
-        self.faults.read("find_claim")
+    def find_pvc(self, name: str) -> PvcFacts | None:
+        self.faults.read("find_pvc")
         self._settle()
-        return self.claims.get(name)
+        return self.pvcs.get(name)
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None:
         self.faults.read("find_persistent_volume")
         self._settle()
         return self.volumes.get(name)
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
-        self.faults.read("find_claim_of")
+    def find_pvc_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
+        self.faults.read("find_pvc_of")
         self._settle()
-        for claim in self.claims.values():
-            volume = self.volumes.get(claim.volume_name)
-            if claim.phase == "Bound" and volume is not None and has_volume(claim, volume, volume_id):
-                return claim, volume
+        for pvc in self.pvcs.values():
+            volume = self.volumes.get(pvc.volume_name)
+            if pvc.phase == "Bound" and volume is not None and has_volume(pvc, volume, volume_id):
+                return pvc, volume
         return None
 
     def has_nodes_in(self, zone: str) -> bool:
@@ -114,7 +114,7 @@ class FakeClaims:
         return StorageClassFacts(name) if self.classes is None else self.classes.get(name)
 
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
-        name = wanted.claim.persistent_volume
+        name = wanted.pvc.persistent_volume
         with self.faults.effect("create_persistent_volume"):
             if name in self.volumes:
                 raise Conflict(f"{name} already exists")
@@ -126,11 +126,11 @@ class FakeClaims:
                 CSI_DRIVER,
                 wanted.volume_id,
                 NAMESPACE,
-                wanted.claim.name,
-                fs_type=wanted.claim.fs_type,
-                storage_class=wanted.claim.storage_class,
-                access_modes=wanted.claim.access_modes,
-                volume_mode=wanted.claim.volume_mode,
+                wanted.pvc.name,
+                fs_type=wanted.pvc.fs_type,
+                storage_class=wanted.pvc.storage_class,
+                access_modes=wanted.pvc.access_modes,
+                volume_mode=wanted.pvc.volume_mode,
                 restore_uid=wanted.restore_uid,
                 size_gib=wanted.size_gib,
                 zone=wanted.zone,
@@ -139,20 +139,20 @@ class FakeClaims:
             )
         return self.volumes[name].uid
 
-    def create_claim(self, wanted: NewPvc) -> str:
-        with self.faults.effect("create_claim"):
-            if wanted.claim.name in self.claims:
-                raise Conflict(f"{wanted.claim.name} already exists")
+    def create_pvc(self, wanted: NewPvc) -> str:
+        with self.faults.effect("create_pvc"):
+            if wanted.pvc.name in self.pvcs:
+                raise Conflict(f"{wanted.pvc.name} already exists")
             self.made.append(wanted)
-            metadata = wanted.claim.metadata or PvcMetadata()
-            made = self.add_claim(
-                wanted.claim.name,
-                volume_name=wanted.claim.persistent_volume,
-                storage_class=wanted.claim.storage_class,
-                access_modes=wanted.claim.access_modes,
-                volume_mode=wanted.claim.volume_mode,
-                requested_bytes=request_bytes(wanted.claim.request) or wanted.size_gib * GIB,
-                request=wanted.claim.request or f"{wanted.size_gib}Gi",
+            metadata = wanted.pvc.metadata or PvcMetadata()
+            made = self.add_pvc(
+                wanted.pvc.name,
+                volume_name=wanted.pvc.persistent_volume,
+                storage_class=wanted.pvc.storage_class,
+                access_modes=wanted.pvc.access_modes,
+                volume_mode=wanted.pvc.volume_mode,
+                requested_bytes=request_bytes(wanted.pvc.request) or wanted.size_gib * GIB,
+                request=wanted.pvc.request or f"{wanted.size_gib}Gi",
                 labels={**metadata.labels, RESTORE_TAG: wanted.restore_uid},
                 annotations=metadata.annotations,
                 restore_uid=wanted.restore_uid,
@@ -176,19 +176,19 @@ class FakeClaims:
                 self.strange_deletes.append(name)
             del self.volumes[name]
 
-    def delete_claim(self, name: str, uid: str, version: str = "") -> None:
-        with self.faults.effect("delete_claim"):
-            found = self.claims.get(name)
+    def delete_pvc(self, name: str, uid: str, version: str = "") -> None:
+        with self.faults.effect("delete_pvc"):
+            found = self.pvcs.get(name)
             if found is None:
                 return
             if found.uid != uid:
                 raise Conflict(f"{name} is another one")
             if not found.restore_uid:
                 self.strange_deletes.append(name)
-            self.claims[name] = replace(found, deleting=True)
+            self.pvcs[name] = replace(found, deleting=True)
             self._finish_deletions()
 
-    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
+    def check_replacing(self, pvc: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
         if not self.may_replace:
             raise Forbidden("no right to patch", reason=REPLACE_FORBIDDEN)
 
@@ -196,38 +196,38 @@ class FakeClaims:
         self.faults.read("check_rollback")
         return self.checks
 
-    def pods_using(self, claim: str) -> list[PodFacts]:
+    def pods_using(self, pvc: str) -> list[PodFacts]:
         self.faults.read("pods_using")
         self._settle()
-        return [pod for pod, claims in self.pods.values() if claim in claims]
+        return [pod for pod, pvcs in self.pods.values() if pvc in pvcs]
 
     def delete_pod(self, pod: PodFacts) -> None:
         with self.faults.effect("delete_pod"):
             if pod.name in self.pods:
-                found, claims = self.pods[pod.name]
+                found, pvcs = self.pods[pod.name]
                 if found.uid != pod.uid:
                     raise Conflict(f"{pod.name} is another one")
-                self.pods[pod.name] = replace(found, deleting=True), claims
+                self.pods[pod.name] = replace(found, deleting=True), pvcs
 
     def wake_stateful_set(self, name: str, message: str) -> None:
         with self.faults.effect("wake_stateful_set"):
             self.backing_off.discard(name)
 
-    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
-        with self.faults.effect("hold_claim"):
-            if self.claims.get(claim.name) != claim:
-                raise Conflict(f"{claim.name} was changed")
-            if is_held and claim.deleting:
+    def hold_pvc(self, pvc: PvcFacts, *, is_held: bool) -> None:
+        with self.faults.effect("hold_pvc"):
+            if self.pvcs.get(pvc.name) != pvc:
+                raise Conflict(f"{pvc.name} was changed")
+            if is_held and pvc.deleting:
                 raise Forbidden("no new finalizers can be added if the object is being deleted")
-            others = tuple(each for each in claim.finalizers if each != ROLLBACK_FINALIZER)
-            self.claims[claim.name] = replace(claim, finalizers=others + (ROLLBACK_FINALIZER,) * is_held)
+            others = tuple(each for each in pvc.finalizers if each != ROLLBACK_FINALIZER)
+            self.pvcs[pvc.name] = replace(pvc, finalizers=others + (ROLLBACK_FINALIZER,) * is_held)
             self._finish_deletions()
 
-    def disown_claim(self, claim: PvcFacts) -> None:
-        with self.faults.effect("disown_claim"):
-            if self.claims.get(claim.name) != claim:
-                raise Conflict(f"{claim.name} was changed")
-            self.claims[claim.name] = replace(claim, is_managed_by_restore=False)
+    def disown_pvc(self, pvc: PvcFacts) -> None:
+        with self.faults.effect("disown_pvc"):
+            if self.pvcs.get(pvc.name) != pvc:
+                raise Conflict(f"{pvc.name} was changed")
+            self.pvcs[pvc.name] = replace(pvc, is_managed_by_restore=False)
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
         changes = {"kept_by": restore_uid, "earlier_policy": volume.own_policy}
@@ -237,11 +237,11 @@ class FakeClaims:
         self._change("unkeep_volume", volume, reclaim_policy=volume.own_policy, kept_by="", earlier_policy=None)
 
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
-        self._change("reopen_volume", volume, claim_uid="", phase="Available")
+        self._change("reopen_volume", volume, pvc_uid="", phase="Available")
 
     def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
         retained = ReclaimPolicy.RETAIN
-        self._change("close_volume", volume, claim_uid=restore_uid, phase="Released", reclaim_policy=retained)
+        self._change("close_volume", volume, pvc_uid=restore_uid, phase="Released", reclaim_policy=retained)
 
     def _change(self, verb: str, volume: PersistentVolumeFacts, **changes: object) -> None:
         with self.faults.effect(verb):
@@ -254,14 +254,14 @@ class FakeClaims:
     # What Kubernetes does.
 
     def _finish_deletions(self) -> None:
-        for claim in list(self.claims.values()):
-            if claim.deleting and not claim.finalizers and all(claim.name not in of for _, of in self.pods.values()):
-                del self.claims[claim.name]
-                self._release(claim)
+        for pvc in list(self.pvcs.values()):
+            if pvc.deleting and not pvc.finalizers and all(pvc.name not in of for _, of in self.pods.values()):
+                del self.pvcs[pvc.name]
+                self._release(pvc)
 
-    def _release(self, claim: PvcFacts) -> None:
-        volume = self.volumes.get(claim.volume_name)
-        if volume is not None and volume.claim_uid == claim.uid:
+    def _release(self, pvc: PvcFacts) -> None:
+        volume = self.volumes.get(pvc.volume_name)
+        if volume is not None and volume.pvc_uid == pvc.uid:
             self._reclaim(volume)
 
     def _reclaim(self, volume: PersistentVolumeFacts) -> None:
@@ -271,20 +271,20 @@ class FakeClaims:
         else:
             self.volumes[volume.name] = replace(volume, phase="Released")
 
-    def fits(self, claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
+    def fits(self, pvc: PvcFacts, volume: PersistentVolumeFacts) -> bool:
         """What Kubernetes compares even for a volume that is reserved for the claim."""
-        has_modes = set(claim.access_modes) <= set(volume.access_modes) and claim.volume_mode == volume.volume_mode
-        return has_modes and claim.requested_bytes <= volume.size_gib * GIB
+        has_modes = set(pvc.access_modes) <= set(volume.access_modes) and pvc.volume_mode == volume.volume_mode
+        return has_modes and pvc.requested_bytes <= volume.size_gib * GIB
 
     def _settle(self) -> None:
         for volume in list(self.volumes.values()):
-            claim = self.claims.get(volume.claim_name)
-            if claim is None or volume.claim_uid or claim.volume_name not in ("", volume.name):
+            pvc = self.pvcs.get(volume.pvc_name)
+            if pvc is None or volume.pvc_uid or pvc.volume_name not in ("", volume.name):
                 continue
-            if not self.fits(claim, volume):
+            if not self.fits(pvc, volume):
                 continue
-            since = self._together_since.setdefault(volume.uid + claim.uid, self.cloud.clock.now())
+            since = self._together_since.setdefault(volume.uid + pvc.uid, self.cloud.clock.now())
             if (self.cloud.clock.now() - since).total_seconds() < self.bind_seconds:
                 continue
-            self.volumes[volume.name] = replace(volume, claim_uid=claim.uid, phase="Bound")
-            self.claims[claim.name] = replace(claim, volume_name=volume.name, phase="Bound")
+            self.volumes[volume.name] = replace(volume, pvc_uid=pvc.uid, phase="Bound")
+            self.pvcs[pvc.name] = replace(pvc, volume_name=volume.name, phase="Bound")

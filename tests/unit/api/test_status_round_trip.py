@@ -14,9 +14,9 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
-from cinderbank.backup.steps import BackupMemory
+from cinderbank.backup.steps import BackupState
 from cinderbank.errors import BrokenInvariant
-from cinderbank.policy.schedule import RunMemory
+from cinderbank.policy.schedule import ScheduleState
 from cinderbank.runs.state import Phase, RunReport
 
 NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
@@ -87,19 +87,19 @@ def as_stored(status):
 
 @pytest.mark.parametrize("status", [VolumeBackupStatus, VolumeRestoreStatus])
 def test_every_field_of_a_run_survives(status):
-    memory = with_every_field(status.memory, status)
-    assert status.remembered(as_stored(status.of(memory, REPORT, None, 1, NOW))) == memory
+    state = with_every_field(status.state_class, status)
+    assert status.remembered(as_stored(status.of(state, REPORT, None, 1, NOW))) == state
 
 
 def test_every_field_of_a_policy_survives():
-    memory = with_every_field(RunMemory, VolumeBackupPolicyStatus)
-    stored = as_stored(VolumeBackupPolicyStatus().remembering(memory))
-    assert VolumeBackupPolicyStatus.read(stored, "status").to(RunMemory) == memory
+    state = with_every_field(ScheduleState, VolumeBackupPolicyStatus)
+    stored = as_stored(VolumeBackupPolicyStatus().remembering(state))
+    assert VolumeBackupPolicyStatus.read(stored, "status").to(ScheduleState) == state
 
 
 def test_a_field_that_the_status_lacks_is_not_dropped():
     @dataclass(frozen=True)
-    class Renamed(BackupMemory):
+    class Renamed(BackupState):
         new_name: str = ""
 
     with pytest.raises(BrokenInvariant, match="new_name"):

@@ -3,20 +3,20 @@
 from collections.abc import Generator
 from dataclasses import dataclass, field
 
-from tests.model import families, rolls
+from tests.model import deletion_records, families
 from tests.model.actors import Actor
 from tests.model.deletion import delete
 from tests.model.place import ModelLocation
 from tests.model.store import (
     VOID,
     VOLUMES,
+    Commit,
+    DeletionRecord,
     Intent,
     Key,
     Manifest,
     Request,
-    Roll,
-    Seal,
-    Tomb,
+    Tombstone,
     is_ok,
     manifest_key,
     volume_of,
@@ -29,11 +29,11 @@ MONTH_DAYS = 30
 class Found:
     """What is known of a family. Links and rolls are read first, then manifests and tombs are listed, then intents."""
 
-    rolls: dict[Key, Roll]
+    deletion_records: dict[Key, DeletionRecord]
     family: set[int] = field(default_factory=set)
     stored: set[int] = field(default_factory=set)
-    tombs: dict[int, Tomb] = field(default_factory=dict)
-    tomb_days: dict[int, int] = field(default_factory=dict)
+    tombstones: dict[int, Tombstone] = field(default_factory=dict)
+    tombstone_days: dict[int, int] = field(default_factory=dict)
     intents: dict[int, Intent] = field(default_factory=dict)
     live: dict[int, frozenset[Key]] = field(default_factory=dict)
     """What those need that say it."""
@@ -52,7 +52,7 @@ class Found:
         return {chunk for names in self.live.values() for chunk in names}
 
 
-class Collection:
+class Gc:
     """One run. `breaks_percent`: which share of the open sessions is taken for dead (any moment may
     be the wrong one); `page_rows`: how many keys a page of a LIST holds."""
 
@@ -71,7 +71,7 @@ class Collection:
         for volume in range(VOLUMES + 1 if self.place.has_families else VOLUMES):
             known.append((yield from self.free(volume)))
         for found in known:
-            yield from self._remove_tombs(found)
+            yield from self._remove_tombstones(found)
 
     # Dead writers and readers.
 
@@ -89,7 +89,7 @@ class Collection:
 
     def _void(self, session: int) -> Generator[Request, None, bool]:
         """True when the session is over: by a VOID seal, or because it was sealed or deleted."""
-        seal = Key("seal", session)
+        commit_record = Key("seal", session)
         yield Request("GET", "tomb", session)
         if self.store.get("tomb", session):
             return True
@@ -97,29 +97,29 @@ class Collection:
             yield Request("GET", "manifest", session)
             if self.store.manifest(session):
                 yield Request("GET", "seal", session)
-                return seal in self.store.objects
+                return commit_record in self.store.objects
         yield Request("PUT", "seal", session)
         if self.rules.void_is_create_only:
-            self.store.answered(lambda: self.store.create(seal, VOID))
-        elif seal not in self.store.objects:
+            self.store.answered(lambda: self.store.create(commit_record, VOID))
+        elif commit_record not in self.store.objects:
             yield Request("PUT", "seal", session)
-            self.store.put(seal, VOID)
+            self.store.put(commit_record, VOID)
         yield Request("GET", "seal", session)
-        return seal in self.store.objects
+        return commit_record in self.store.objects
 
     # What is needed.
 
     def _list_stored(self, volume: int) -> Generator[Request, None, Found]:
         store = self.store
         family = yield from families.family_of(self.place, volume)
-        found = Found((yield from rolls.read_at(self.place, family)), family)
+        found = Found((yield from deletion_records.read_at(self.place, family)), family)
         yield Request("LIST", "chunk")
         found.stored = {key.session for key in store.listing("chunk") if found.is_ours(key.session)}
         for member in sorted(family):
             found.stored |= {key.session for key in (yield from store.listed(f"manifest/{member}", self._rows))}
         return found
 
-    def _notes_tomb(self, key: Key, found: Found) -> bool:
+    def _notes_tombstone(self, key: Key, found: Found) -> bool:
         """The comparison needs those of the whole site."""
         return self.place.has_families or found.is_ours(key.session)
 
@@ -136,23 +136,32 @@ class Collection:
         store, rules = self.store, self.rules
         found = yield from self._list_stored(volume)
         for key in (yield from store.listed("tomb", self._rows)):
-            if key in store.objects and self._notes_tomb(key, found):
-                found.tombs[key.session] = store.objects[key]
-                found.tomb_days[key.session] = store.age_days(key)
+            if key in store.objects and self._notes_tombstone(key, found):
+                found.tombstones[key.session] = store.objects[key]
+                found.tombstone_days[key.session] = store.age_days(key)
         for key in (yield from store.listed("intent", self._rows)):
             yield Request("GET", "intent", key.session)
             if store.open_intent(key.session):
                 found.intents[key.session] = store.objects[key]
-        called = {each for roll in found.rolls.values() for each in roll.over} - found.tombs.keys()
+        called = {
+            each for deletion_record in found.deletion_records.values() for each in deletion_record.over
+        } - found.tombstones.keys()
         for session in sorted(called) if rules.existing_backups_are_live else ():
             yield Request("GET", "seal", session)
             if is_ok(store.get("seal", session)):
                 yield Request("GET", "tomb", session)
                 if not store.get("tomb", session):
                     found.has_undeleted = True
-                    found.rolls = {key: Roll(roll.live | {session}, roll.over) for key, roll in found.rolls.items()}
-        named = {member for roll in found.rolls.values() for member in roll.live}
-        over = {each for roll in found.rolls.values() for each in roll.over - roll.live} | found.tombs.keys()
+                    found.deletion_records = {
+                        key: DeletionRecord(deletion_record.live | {session}, deletion_record.over)
+                        for key, deletion_record in found.deletion_records.items()
+                    }
+        named = {member for deletion_record in found.deletion_records.values() for member in deletion_record.live}
+        over = {
+            each
+            for deletion_record in found.deletion_records.values()
+            for each in deletion_record.over - deletion_record.live
+        } | found.tombstones.keys()
         pinned = {b for b in found.pinned if found.is_ours(b)}
         if not rules.pins_keep_deleted_backups:
             pinned = set()
@@ -160,19 +169,19 @@ class Collection:
         for session in sorted((others | named | pinned) - (over - pinned)):
             yield Request("GET", "manifest", session)
             manifest = store.manifest(session)
-            if manifest is not None and (rules.unsealed_manifests_are_live or is_ok(store.get("seal", session))):
+            if manifest is not None and (rules.uncommitted_manifests_are_live or is_ok(store.get("seal", session))):
                 packs = {each for chain in manifest.places for each in chain[1:] if not rules.packs_are_live}
                 found.live[session] = manifest.names - packs | (manifest.hints if rules.hints_are_live else set())
         return found
 
-    def _accounted(self, roll: Roll, found: Found) -> Generator[Request, None, bool]:
+    def _accounted(self, deletion_record: DeletionRecord, found: Found) -> Generator[Request, None, bool]:
         """Whether every member of the roll says what it needs."""
         rules, store = self.rules, self.store
-        for member in sorted(roll.live - found.live.keys()) if rules.members_are_asked else ():
-            tomb = found.tombs.get(member)
-            if tomb is not None:
-                never_lent = tomb is Tomb.NEVER_LENT and rules.unlent_member_needs_nothing
-                if never_lent or not rules.deleted_member_keeps:
+        for member in sorted(deletion_record.live - found.live.keys()) if rules.members_are_asked else ():
+            tombstone = found.tombstones.get(member)
+            if tombstone is not None:
+                never_reused = tombstone is Tombstone.NEVER_REUSED and rules.unlent_member_needs_nothing
+                if never_reused or not rules.deleted_member_keeps:
                     continue
                 return False
             if member in found.intents:
@@ -181,10 +190,10 @@ class Collection:
                     return False
                 continue
             yield Request("GET", "seal", member)
-            seal = Key("seal", member)
+            commit_record = Key("seal", member)
             yield Request("GET", "manifest", member)
-            is_ended = store.objects.get(seal) == VOID and store.manifest(member) is None
-            if is_ended and (store.age_days(seal) >= MONTH_DAYS or not rules.void_waits):
+            is_ended = store.objects.get(commit_record) == VOID and store.manifest(member) is None
+            if is_ended and (store.age_days(commit_record) >= MONTH_DAYS or not rules.void_waits):
                 continue
             if rules.missing_member_keeps:
                 return False
@@ -194,13 +203,17 @@ class Collection:
         yield from self._repeat_deletions(volume)
         found = yield from self.look(volume)
         over: set[int] = set()
-        for roll in found.rolls.values():
-            if (yield from self._accounted(roll, found)):
-                over |= roll.over - roll.live
-        called = {each for roll in found.rolls.values() for each in roll.over - roll.live}
-        waiting = found.stored & (called | found.tombs.keys())
+        for deletion_record in found.deletion_records.values():
+            if (yield from self._accounted(deletion_record, found)):
+                over |= deletion_record.over - deletion_record.live
+        called = {
+            each
+            for deletion_record in found.deletion_records.values()
+            for each in deletion_record.over - deletion_record.live
+        }
+        waiting = found.stored & (called | found.tombstones.keys())
         discarded = {each for each in waiting if self._was_discarded(each, found)}
-        names = yield from self._compared(found, over, set(found.tombs))
+        names = yield from self._compared(found, over, set(found.tombstones))
         over |= discarded
         for session in sorted(over):
             yield from self._sweep(session, names)
@@ -213,13 +226,13 @@ class Collection:
     def _was_discarded(self, session: int, found: Found) -> bool:
         if self.store.manifest(session) and self.rules.discarded_session_has_no_manifest:
             return False
-        return found.tombs.get(session) is Tomb.NEVER_LENT
+        return found.tombstones.get(session) is Tombstone.NEVER_REUSED
 
     def _repeat_deletions(self, volume: int) -> Actor:
         """Those that ended before their roll was there."""
         store = self.store
         for key in (yield from store.listed("tomb", self._rows)):
-            if volume_of(key.session) != volume or store.objects.get(key) is not Tomb.BEGUN:
+            if volume_of(key.session) != volume or store.objects.get(key) is not Tombstone.BEGUN:
                 continue
             if store.age_days(key) >= MONTH_DAYS or not self.rules.interrupted_deletion_waits:
                 yield from delete(self.place, key.session, self._rows)
@@ -229,21 +242,21 @@ class Collection:
     def _sweep(self, session: int, names: set[Key]) -> Actor:
         yield Request("LIST", "chunk", session)
         chunks = self.store.chunks_of(session)
-        if self.rules.old_collection_ends and self.store.day - self._began > MONTH_DAYS / 2:
+        if self.rules.old_gc_ends and self.store.day - self._began > MONTH_DAYS / 2:
             return
         for chunk in chunks:
             if chunk not in names:
                 yield Request("DELETE", "chunk", session)
                 self.store.answered(lambda chunk=chunk: self.place.free(chunk))  # type: ignore[misc]
 
-    def _bury(self, session: int, *, renews_tomb: bool = True) -> Actor:
+    def _bury(self, session: int, *, renews_tombstone: bool = True) -> Actor:
         """The tomb again, so that it is as young as the end of the data."""
         if not self.store.manifest(session) and not is_ok(self.store.get("seal", session)):
             return
-        if renews_tomb:
+        if renews_tombstone:
             yield Request("PUT", "tomb", session)
             self.place.deleted.add(session)
-            self.store.put(Key("tomb", session), Tomb.ROLLED)
+            self.store.put(Key("tomb", session), Tombstone.ROLLED)
         yield Request("GET", "seal", session)
         if is_ok(self.store.get("seal", session)):
             yield Request("DELETE", "seal", session)
@@ -256,12 +269,12 @@ class Collection:
         store = self.store
         for session in sorted(sessions - found.intents.keys()):
             yield Request("GET", "seal", session)
-            seal = store.get("seal", session)
-            days = store.age_days(Key("seal", session)) if seal else 0
+            commit_record = store.get("seal", session)
+            days = store.age_days(Key("seal", session)) if commit_record else 0
             yield Request("GET", "manifest", session)
             manifest = store.manifest(session)
-            is_ended = seal == VOID and manifest is None
-            is_backup = session in found.live and manifest is not None and seal == Seal(manifest)
+            is_ended = commit_record == VOID and manifest is None
+            is_backup = session in found.live and manifest is not None and commit_record == Commit(manifest)
             if (is_ended and (days >= MONTH_DAYS or not self.rules.void_waits)) or (
                 is_backup and (days >= MONTH_DAYS or not self.rules.unused_attempts_wait)
             ):
@@ -269,24 +282,24 @@ class Collection:
 
     def _shorten(self, found: Found, over: set[int]) -> Actor:
         """Rolls that call nobody over any more who has chunks."""
-        for key, roll in found.rolls.items():
-            left = frozenset(each for each in roll.over if self.store.chunks_of(each))
+        for key, deletion_record in found.deletion_records.items():
+            left = frozenset(each for each in deletion_record.over if self.store.chunks_of(each))
             if not left:
                 yield Request("DELETE", "roll", key.session)
                 self.store.answered(lambda key=key: self.store.delete(key))  # type: ignore[misc]
-            elif left != roll.over or found.has_undeleted:
+            elif left != deletion_record.over or found.has_undeleted:
                 yield Request("GET", "roll", key.session)
                 if key in self.store.objects:
                     yield Request("PUT", "roll", key.session)
-                    self.store.put(key, Roll(roll.live, left))
+                    self.store.put(key, DeletionRecord(deletion_record.live, left))
 
-    def _remove_tombs(self, found: Found) -> Actor:
+    def _remove_tombstones(self, found: Found) -> Actor:
         """Those of sessions of which this run has found nothing else."""
-        waited_for = {member for roll in found.rolls.values() for member in roll.live}
-        for session, days in found.tomb_days.items():
+        waited_for = {member for deletion_record in found.deletion_records.values() for member in deletion_record.live}
+        for session, days in found.tombstone_days.items():
             if days < MONTH_DAYS or not found.is_ours(session) or session in found.stored | found.intents.keys():
                 continue
-            if session in waited_for and self.rules.tombs_stay_while_rolls_name_them:
+            if session in waited_for and self.rules.tombstones_stay_while_deletion_records_name_them:
                 continue
             yield Request("GET", "seal", session)
             if is_ok(self.store.get("seal", session)):
@@ -299,19 +312,19 @@ class Collection:
 
     def keeps(self, session: int, manifest: Manifest) -> Generator[Request, None, bool]:
         """Whether no run, also none that is under way, frees a chunk of this session."""
-        seal, name = Key("seal", session), manifest_key(session)
-        is_void = self.store.objects.get(seal) == VOID and name in self.store.objects
-        if is_void and self.store.put_on[name] - self.store.put_on[seal] >= MONTH_DAYS:
+        commit_record, name = Key("seal", session), manifest_key(session)
+        is_void = self.store.objects.get(commit_record) == VOID and name in self.store.objects
+        if is_void and self.store.put_on[name] - self.store.put_on[commit_record] >= MONTH_DAYS:
             return False  # Somebody may have found it ended, and be freeing it.
         found = yield from self.look(volume_of(session))
-        called = {each for roll in found.rolls.values() for each in roll.over}
-        borrowed = {chunk for chunk in manifest.names if chunk.session != session}
-        if any(c.session in found.tombs and c.session not in called for c in borrowed):
+        called = {each for deletion_record in found.deletion_records.values() for each in deletion_record.over}
+        reused = {chunk for chunk in manifest.names if chunk.session != session}
+        if any(c.session in found.tombstones and c.session not in called for c in reused):
             return False  # Its roll is being made, and may have missed this session.
-        for roll in found.rolls.values():
-            asked = {chunk for chunk in borrowed if chunk.session in roll.over}
+        for deletion_record in found.deletion_records.values():
+            asked = {chunk for chunk in reused if chunk.session in deletion_record.over}
             if asked:
-                proven = {c for m in roll.live for c in found.live.get(m, ())}
-                if not (yield from self._accounted(roll, found)) or not asked <= proven:
+                proven = {c for m in deletion_record.live for c in found.live.get(m, ())}
+                if not (yield from self._accounted(deletion_record, found)) or not asked <= proven:
                     return False
         return True

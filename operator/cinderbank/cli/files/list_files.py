@@ -35,7 +35,7 @@ class FilesListOptions(SourceOptions):
     Option("--file-systems", action="store_true", help="list the file systems instead"),
     OUTPUT,
 )
-def ls(arguments: FilesListOptions) -> int:
+def list_files(arguments: FilesListOptions) -> int:
     """List directories in a backup.
 
     With guestfish and the credentials of the bank, the command reads directly from

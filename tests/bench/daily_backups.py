@@ -1,4 +1,4 @@
-"""Part `nights`: what a month of nightly backups stores, beside cinder-backup and restic. It needs root, and no rig.
+"""Part `days`: what a month of nightly backups stores, beside cinder-backup and restic. It needs root, and no rig.
 
 A workload is recorded once, below .bench/. What the peers store of it is kept with it: neither depends on our code.
 """
@@ -24,91 +24,91 @@ from tests.bench.shell import measured
 from tests.environment import apt
 from tests.environment.paths import CLONE
 from tests.environment.ports import Ports
-from tests.environment.rig import Rig
+from tests.environment.real_environment import RealEnvironment
 
 RECORDINGS = CLONE / ".bench" / "nights"
-NIGHTS, QUICK_NIGHTS = 30, 3
-RESTIC_NIGHTS = 3
+DAYS, QUICK_DAYS = 30, 3
+RESTIC_DAYS = 3
 """It takes the most CPU by far."""
 
 
 def run(bench: Bench, _stage: object) -> None:
     """Once, whatever `rounds` says: bytes do not vary. The workloads that `--only` leaves out keep their results."""
-    nights = QUICK_NIGHTS if bench.options.quick else NIGHTS
+    days = QUICK_DAYS if bench.options.quick else DAYS
     chosen = [name for name in names.WORKLOADS if bench.options.wants(name)]
     bench.keep(lambda row: row.case not in chosen)
-    with installer() as rig:
-        apt.ensure(rig, ("postgresql", "e2fsprogs"))
-        bench.versions |= {names.ZSTD: cinder_driver.install(rig), names.RESTIC: disk_tools.RESTIC.split("==")[1]}
+    with installer() as test_env:
+        apt.ensure(test_env, ("postgresql", "e2fsprogs"))
+        bench.versions |= {names.ZSTD: cinder_driver.install(test_env), names.RESTIC: disk_tools.RESTIC.split("==")[1]}
         for workload in chosen:
-            folder = recorded(bench, workload, nights)
-            for row in _of_peers(bench, rig, workload, folder, nights):
+            folder = recorded(bench, workload, days)
+            for row in _of_peers(bench, test_env, workload, folder, days):
                 bench.note(row)
-            _own(bench, workload, folder, nights)
+            _own(bench, workload, folder, days)
             if workload in names.YEAR_WORKLOADS:
-                year.run(bench, workload, folder, nights)
+                year.run(bench, workload, folder, days)
             bench.save()
 
 
 @contextmanager
-def installer() -> Iterator[Rig]:
+def installer() -> Iterator[RealEnvironment]:
     """A rig without parts: it installs, and starts nothing."""
     with tempfile.TemporaryDirectory(prefix="bench-") as state:
-        yield Rig(Path(state), Ports(0), ())
+        yield RealEnvironment(Path(state), Ports(0), ())
 
 
 def _digest(*parts: bytes) -> str:
     return hashlib.sha256(b"".join(parts)).hexdigest()[:12]
 
 
-def recorded(bench: Bench, workload: str, nights: int) -> Path:
+def recorded(bench: Bench, workload: str, days: int) -> Path:
     made_by = _digest(*(Path(module.__file__).read_bytes() for module in (workloads, recording)))
-    folder = RECORDINGS / f"{workload}-{nights}-{made_by}"
+    folder = RECORDINGS / f"{workload}-{days}-{made_by}"
     if not folder.exists():
-        bench.say(f"recording {nights} nights of {workload}")
+        bench.say(f"recording {days} nights of {workload}")
         aside = folder.with_suffix(".partial")
         shutil.rmtree(aside, ignore_errors=True)
         aside.mkdir(parents=True)
-        program = [sys.executable, "-m", workloads.__name__, workload, str(nights), str(aside)]
+        program = [sys.executable, "-m", workloads.__name__, workload, str(days), str(aside)]
         subprocess.run(["unshare", "--mount", *program], cwd=CLONE, check=True)
         aside.rename(folder)
     return folder
 
 
-def _replayed(workload: str, folder: Path, nights: int, disk: Path) -> Iterator[Measurement]:
+def _replayed(workload: str, folder: Path, days: int, disk: Path) -> Iterator[Measurement]:
     """Makes an empty disk what it was in each night, and yields the beginning of that night's measurement."""
-    for night in range(nights + 1):
-        changes = recording.changes(folder, night)
+    for day in range(days + 1):
+        changes = recording.changes(folder, day)
         changes.write(disk)
         counts = {names.CHANGED_BYTES: changes.blocks.nbytes}
-        yield Measurement(names.NIGHT, "", workload, night, size_gib=recording.DISK_BYTES >> 30, counts=counts)
+        yield Measurement(names.DAY, "", workload, day, size_gib=recording.DISK_BYTES >> 30, counts=counts)
 
 
-def _of_peers(bench: Bench, rig: Rig, workload: str, folder: Path, nights: int) -> list[Measurement]:
-    made_by = _digest(cinder_driver.PROGRAM.read_bytes(), repr((bench.versions, RESTIC_NIGHTS)).encode())
+def _of_peers(bench: Bench, test_env: RealEnvironment, workload: str, folder: Path, days: int) -> list[Measurement]:
+    made_by = _digest(cinder_driver.PROGRAM.read_bytes(), repr((bench.versions, RESTIC_DAYS)).encode())
     kept = folder / f"peers-{made_by}.json"
     if not kept.exists():
         bench.say(f"{workload}: the peers")
-        rows = [*_run_peers(rig, workload, folder, nights)]
+        rows = [*_run_peers(test_env, workload, folder, days)]
         kept.with_suffix(".new").write_text(json.dumps([asdict(row) for row in rows]))
         kept.with_suffix(".new").rename(kept)
     return [Measurement(**row) for row in json.loads(kept.read_text())]
 
 
-def _run_peers(rig: Rig, workload: str, folder: Path, nights: int) -> Iterator[Measurement]:
-    with local_store() as store, cinder_driver.cinder_driver(rig, disk := _new_disk(store)) as back_up:
+def _run_peers(test_env: RealEnvironment, workload: str, folder: Path, days: int) -> Iterator[Measurement]:
+    with local_store() as store, cinder_driver.cinder_driver(test_env, disk := _new_disk(store)) as back_up:
         restic = Restic(store, disk)
-        for about in _replayed(workload, folder, nights, disk):
+        for about in _replayed(workload, folder, days, disk):
             sizes = back_up()
             counts = {names.STORED_BYTES: sum(sizes), names.OBJECTS: len(sizes)}
             yield replace(about, tool=names.ZSTD, counts={**about.counts, **counts})
-            if about.round <= RESTIC_NIGHTS:
+            if about.round <= RESTIC_DAYS:
                 with _counted(store, restic) as counts:
                     restic.run(restic.backup())
                 yield replace(about, tool=restic.name, counts={**about.counts, **counts})
 
 
-def _own(bench: Bench, workload: str, folder: Path, nights: int) -> None:
+def _own(bench: Bench, workload: str, folder: Path, days: int) -> None:
     """Every night is a Job. The last one is restored, and compared."""
     with local_store() as store:
         own = Own(store, disk := _new_disk(store), store)
@@ -117,7 +117,7 @@ def _own(bench: Bench, workload: str, folder: Path, nights: int) -> None:
             if not measured(bench, replace(about, tool=own.name), words, own.environment, own.folder):
                 raise RuntimeError(f"{workload}: {about.action} {about.round} has failed")
 
-        for about in _replayed(workload, folder, nights, disk):
+        for about in _replayed(workload, folder, days, disk):
             with _counted(store, own) as counts:
                 job(about, own.backup())
                 own.backed_up()

@@ -1,4 +1,4 @@
-"""The deeds of the page with the real operator, on the fakes of tests/simulation: `python -m tests.ui.life`.
+"""The deeds of the page with the real operator, on the fakes of tests/simulation: `python -m tests.ui.mutation_scenarios`.
 
 The scenes follow each other on one site. The last line has the result of each as JSON.
 """
@@ -47,7 +47,7 @@ class Page:
         self.site.cloud.quotas[""]["volumes"] = 100
         self.lacks, self.loses_answer = None, False
         self._answer, self.kube.answer = self.kube.answer, self.answer
-        self.deeds = Mutations(Cluster(*connect_as_user(None, None)), self.lists)
+        self.mutations = Mutations(Cluster(*connect_as_user(None, None)), self.lists)
         for text in ("first", "second", "live"):
             for disk in self.team.of("db"):
                 self.team.volume_of(disk).content = text
@@ -76,28 +76,28 @@ class Page:
     def specs(self):
         return {(it["kind"], it["metadata"]["name"]): it["spec"] for it in self.site.all(*KINDS[:-1])}
 
-    def plan(self, deed, **request):
-        request |= {"deed": deed, "namespace": "team"}
-        return self.deeds.propose(self.deeds.offer(request)["values"] | request)
+    def plan(self, mutation, **request):
+        request |= {"deed": mutation, "namespace": "team"}
+        return self.mutations.propose(self.mutations.offer(request)["values"] | request)
 
-    def do(self, deed, right, **request):
+    def do(self, mutation, right, **request):
         """Takes the deed through each guard. The answer to its first write is lost. Returns the plan and the result."""
         before, self.lacks = self.specs(), right
-        whole = request | {"deed": deed, "namespace": "team"}
-        assert f"You may not {right} " in self.deeds.offer(whole)["refusal"]
+        whole = request | {"deed": mutation, "namespace": "team"}
+        assert f"You may not {right} " in self.mutations.offer(whole)["refusal"]
         with pytest.raises(Forbidden):
-            self.deeds.propose(whole)
+            self.mutations.propose(whole)
         self.lacks = None
-        plan = self.plan(deed, **request)
+        plan = self.plan(mutation, **request)
         assert "problem" not in plan, plan
         with pytest.raises(InvalidSpec, match="show the plan first"):
-            self.deeds.confirm(whole | {"plan": plan["plan"][::-1]})
+            self.mutations.confirm(whole | {"plan": plan["plan"][::-1]})
         assert self.specs() == before
         self.loses_answer = True
         with pytest.raises(Unavailable):
-            self.deeds.confirm(plan)
-        result, writes = self.deeds.confirm(plan), len(self.kube.writes)
-        assert (self.deeds.confirm(plan), len(self.kube.writes)) == (result, writes)
+            self.mutations.confirm(plan)
+        result, writes = self.mutations.confirm(plan), len(self.kube.writes)
+        assert (self.mutations.confirm(plan), len(self.kube.writes)) == (result, writes)
         self.new = sorted(self.specs().keys() - before.keys())
         return plan, result
 
@@ -108,14 +108,14 @@ class Page:
         for jobs in self.site.jobs.values():
             jobs.failure_of = lambda request: JobFailed("DataCorrupt", "no", False) if fails else None
 
-    def backup_of_claim(self, claim, position):
-        row = self.rows("backups", claim=f"team/{claim}", policy="db")[position]
+    def backup_of_pvc(self, pvc, position):
+        row = self.rows("backups", pvc=f"team/{pvc}", policy="db")[position]
         return {each: row[each] for each in ("bank", "site", "backupID")}
 
 
 @scene
 def a_backup_has_the_hooks_of_its_policy(page):
-    [volume] = page.rows("volumes", claim="team/wal")
+    [volume] = page.rows("volumes", pvc="team/wal")
     plan, result = page.do("backup", "create", volume=volume["volumeID"])
     assert plan["lines"]["Hooks that run"] and page.new == [("VolumeBackup", result["search"])]
     page.site.run(1)
@@ -127,7 +127,7 @@ def a_backup_has_the_hooks_of_its_policy(page):
 
 @scene
 def a_backup_is_canceled_and_retried(page):
-    name = page.deeds.confirm(page.plan("backup", volume="files"))["search"]
+    name = page.mutations.confirm(page.plan("backup", volume="files"))["search"]
     with pytest.raises(InvalidSpec, match="only a Failed or Canceled"):
         page.plan("retry", what="backup", name=name)
     page.do("cancel", "patch", what="backup", name=name)
@@ -140,7 +140,7 @@ def a_backup_is_canceled_and_retried(page):
     late = page.plan("cancel", what="backup", name=again)
     page.site.run(11 * MINUTE)
     with pytest.raises(InvalidSpec, match="has finished"):
-        page.deeds.confirm(late)
+        page.mutations.confirm(late)
     assert page.rows("backups", name=again, volume="files", fault="")
 
 
@@ -151,18 +151,18 @@ def a_deletion_takes_the_data_and_spares_what_has_changed(page):
     assert "from the bank permanently" in plan["effect"] and "only usable backup" in plan["warnings"][0], plan
     page.change("VolumeBackup", row["name"], hold=True)
     with pytest.raises(InvalidSpec, match="is held"):
-        page.deeds.confirm(plan)
+        page.mutations.confirm(plan)
     page.change("VolumeBackup", row["name"], hold=False)
     assert row["point"] and page.team.stored(files)
     page.do("delete", "patch", what="backup", name=row["name"])
     page.site.run(MINUTE)
     assert not page.team.stored(files) and not page.rows("backups", volume="files", bank="main")
 
-    name = page.deeds.confirm(page.plan("backup", volume="files"))["search"]
+    name = page.mutations.confirm(page.plan("backup", volume="files"))["search"]
     while_it_runs = page.plan("delete", what="backup", name=name)
     page.site.run(11 * MINUTE)
     with pytest.raises(InvalidSpec, match="has changed since this plan"):
-        page.deeds.confirm(while_it_runs)
+        page.mutations.confirm(while_it_runs)
 
     page.kube.drop(object_path("VolumeBackup", "team", name))
     [row] = page.rows("backups", volume="files", bank="main", name="")
@@ -175,7 +175,7 @@ def a_deletion_takes_the_data_and_spares_what_has_changed(page):
 def a_policy_protects_the_volume_of_that_name_and_no_other(page):
     cloud = page.site.cloud
     ids = [cloud.add_volume(cloud.new_id("volume"), name=name, size_gib=1).id for name in ("logs*", "logs-2")]
-    page.deeds.confirm(page.plan("backup", volume=ids[0]))
+    page.mutations.confirm(page.plan("backup", volume=ids[0]))
     page.site.run(3 * MINUTE)
     for wrong, said in (
         ({"schedule": "every night"}, "schedule"),
@@ -192,7 +192,7 @@ def a_policy_protects_the_volume_of_that_name_and_no_other(page):
     assert plan["lines"]["Next runs"][:2] == ["now", "2027-01-05 02:00:00+01:00"], plan
     assert page.new == [("VolumeBackupPolicy", "logs")]
     with pytest.raises(InvalidSpec, match="already"):
-        page.deeds.confirm(rival)
+        page.mutations.confirm(rival)
     page.site.run(5 * MINUTE)
     assert [(row["volumeID"], row["state"]) for row in page.rows("volumes", policy="logs")] == [(ids[0], "Protected")]
     assert page.rows("policies", name="logs", selected=1, covered=1)
@@ -205,45 +205,45 @@ def a_policy_selects_by_no_name_that_means_another_volume(page):
     cloud = page.site.cloud
     twins = [cloud.add_volume(cloud.new_id("volume"), name="twin", size_gib=1).id for _ in range(2)]
     for each in twins:
-        page.deeds.confirm(page.plan("backup", volume=each))
+        page.mutations.confirm(page.plan("backup", volume=each))
     assert page.site.command("backup", "--pvc=wal", "--wait").code == 0
-    of_claim = page.team.volume_of(page.team.disks["wal"])
-    for volume_id, selector in ((twins[0], {"volumeIDs": twins[:1]}), (of_claim.id, {"volumeNames": [of_claim.name]})):
-        page.deeds.confirm(page.plan("protect", volume=volume_id, name="one"))
+    of_pvc = page.team.volume_of(page.team.disks["wal"])
+    for volume_id, selector in ((twins[0], {"volumeIDs": twins[:1]}), (of_pvc.id, {"volumeNames": [of_pvc.name]})):
+        page.mutations.confirm(page.plan("protect", volume=volume_id, name="one"))
         assert page.specs()["VolumeBackupPolicy", "one"]["selector"] == selector
         page.kube.drop(object_path("VolumeBackupPolicy", "team", "one"))
 
 
 @scene
 def a_space_after_a_typed_name_is_dropped(page):
-    page.deeds.confirm(page.plan("protect", volume="logs-2 ", name="typed"))
+    page.mutations.confirm(page.plan("protect", volume="logs-2 ", name="typed"))
     assert page.specs()["VolumeBackupPolicy", "typed"]["selector"] == {"volumeNames": ["logs-2"]}
     page.kube.drop(object_path("VolumeBackupPolicy", "team", "typed"))
 
 
 @scene
 def a_drill_tests_one_backup_and_leaves_no_volume(page):
-    backup, volumes = page.backup_of_claim("wal", -1), set(page.site.cloud.volumes)
+    backup, volumes = page.backup_of_pvc("wal", -1), set(page.site.cloud.volumes)
     plan, result = page.do("drill", "create", **backup)
     assert page.new == [("VolumeRestore", result["search"])] and plan["lines"]["Volume"] == "team/wal"
     assert "has not finished" in page.plan("drill", **backup)["warnings"][-1]
     page.site.run(10 * MINUTE)
     lists = page.lists()
     assert lists.proofs.of(lists.backup("team", *backup.values()))["drilled"] == "good"
-    assert page.rows("volumes", claim="team/wal")[0]["lastDrill"]["result"] == "Passed"
+    assert page.rows("volumes", pvc="team/wal")[0]["lastDrill"]["result"] == "Passed"
     assert set(page.site.cloud.volumes) == volumes and page.contents() == ["live"] * 2
 
 
 @scene
-def claims_that_were_frozen_together_go_back_together(page):
-    first = page.backup_of_claim("data-db-0", -1)
+def pvcs_that_were_frozen_together_go_back_together(page):
+    first = page.backup_of_pvc("data-db-0", -1)
     alone = page.plan("rollback", **first, others="")
     assert alone["lines"]["Pods that restart"] == "db-0" and "current data: wal" in alone["warnings"][-1], alone
     assert page.plan("rollback", **first, others="absent")["problem"]["reason"] == "NoBackupFits"
     plan, _ = page.do("rollback", "create", **first)
     assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
     with pytest.raises(InvalidSpec, match="another restore is in progress"):
-        page.deeds.confirm(alone)
+        page.mutations.confirm(alone)
     page.site.run(10 * MINUTE)
     assert page.contents() == ["first"] * 2 and page.site.plane.history.count("stop") == 2
     undone = page.site.command(*plan["lines"]["To undo"].split()[1:], "--yes")
@@ -254,7 +254,7 @@ def claims_that_were_frozen_together_go_back_together(page):
 def a_failed_rollback_is_retried_as_a_whole(page):
     page.change("VolumeBackupPolicy", "db", suspend=True)  # a later scene needs a restored volume without a backup
     page.fail_jobs(True)
-    page.deeds.confirm(page.plan("rollback", **page.backup_of_claim("wal", -2)))
+    page.mutations.confirm(page.plan("rollback", **page.backup_of_pvc("wal", -2)))
     page.site.run(10 * MINUTE)
     page.fail_jobs(False)
     assert page.contents() == ["live"] * 2
@@ -296,7 +296,7 @@ def an_edit_changes_only_its_fields_and_counts_the_deletions(page):
         with pytest.raises(InvalidSpec, match=said):
             page.plan("edit", name="db", form=wrong)
     page.change("VolumeBackupPolicy", "nightly", selector={"volumeNames": ["a, b"]})
-    form = page.deeds.offer({"deed": "edit", "namespace": "team", "name": "nightly"})["values"]["form"]
+    form = page.mutations.offer({"deed": "edit", "namespace": "team", "name": "nightly"})["values"]["form"]
     assert form["volumeNames"] == '"a, b"'
     assert "About" not in str(page.plan("edit", name="nightly", form=form | {"keepLast": "1"})["warnings"])
     page.change("VolumeBackupPolicy", "nightly", suspend=True)  # so the triggers of the last scene are its schedule
@@ -318,12 +318,12 @@ def a_change_of_a_policy_respects_git_and_other_users(page):
         object_path("VolumeBackupPolicy", "team", "web"),
         {"deed": "edit", "namespace": "team", "name": "web"},
     )
-    opened, planned = page.deeds.offer(request)["values"], page.plan("edit", name="web", form={"keepLast": "7"})
+    opened, planned = page.mutations.offer(request)["values"], page.plan("edit", name="web", form={"keepLast": "7"})
     page.change("VolumeBackupPolicy", "web", retention={"keepLast": 30})
     with pytest.raises(InvalidSpec, match="after you opened this form"):
-        page.deeds.propose(request | opened)
+        page.mutations.propose(request | opened)
     with pytest.raises(InvalidSpec, match="changed by somebody else"):
-        page.deeds.confirm(planned)
+        page.mutations.confirm(planned)
     assert page.team.policy("web")["spec"]["retention"]["keepLast"] == 30
 
     page.kube.merge_patch(path, {"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}}})
@@ -331,7 +331,7 @@ def a_change_of_a_policy_respects_git_and_other_users(page):
     assert "managed by Flux Kustomization apps" in planned["warnings"][0]
     assert not page.plan("run", name="web")["warnings"]
     page.site.run(MINUTE)  # a new status is no change
-    page.deeds.confirm(planned)
+    page.mutations.confirm(planned)
 
     page.change("BackupBank", "main", accessMode="ReadOnly")
     with pytest.raises(InvalidSpec, match="read-only"):
@@ -351,18 +351,18 @@ def a_restored_volume_is_marked_before_and_after_its_first_backup(page):
 
 @scene
 def what_the_page_does_not_offer_is_refused(page):
-    of_no_claim = page.rows("backups", volume="logs*")[0]
-    for deed, request, said in (
+    of_no_pvc = page.rows("backups", volume="logs*")[0]
+    for mutation, request, said in (
         ("format", {}, "there are: backup, protect"),
         ("delete", {"what": "bank", "name": "main"}, "request.what"),
         ("delete", {"what": "backup", "name": "../secrets/bank"}, "request.name"),
         ("backup", {"volume": "files", "bank": "absent"}, "no BackupBank 'absent'"),
         ("backup", {}, "Enter the name or ID"),
         ("protect", {"volume": "  ", "name": "blank"}, "Enter the name or ID"),
-        ("rollback", of_no_claim, "is not a backup of a PVC"),
+        ("rollback", of_no_pvc, "is not a backup of a PVC"),
     ):
         with pytest.raises(InvalidSpec, match=said):
-            page.plan(deed, **request)
+            page.plan(mutation, **request)
 
 
 def result_of(function, page):
