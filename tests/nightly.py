@@ -81,7 +81,7 @@ SIDE_BY_SIDE = {
     "installed": pytest("tests/e2e/test_installed.py"),
     "stores": pytest("tests/contract/bank"),
 }
-"""They share the rig, each in a project of its own. The longest come first."""
+"""They share the test environment, each in a project of its own. The longest come first."""
 AT_ONCE = 3
 ALONE = {
     "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),

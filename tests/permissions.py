@@ -1,6 +1,6 @@
-"""Compares the rights that deploy/ gives to the operator with the requests that it sent during the tests.
+"""Compares the permissions that deploy/ gives to the operator with the requests that it sent during the tests.
 
-`python -m tests.permissions`, after the other suites. It finds rights that no request has used, and requests that were
+`python -m tests.permissions`, after the other suites. It finds permissions that no request has used, and requests that were
 refused because a right is missing. The exit code is 1 if there are any.
 """
 

@@ -37,7 +37,7 @@ def pytest(suite: str, *options: str) -> list[str]:
 class Suite:
     commands: list[list[str]]
     after: tuple[str, ...] = ()
-    """It starts when those of these that were chosen have ended. With "rig" it needs the test environment."""
+    """It starts when those of these that were chosen have ended. With "test environment" it needs the test environment."""
 
 
 SUITES = {

@@ -1,8 +1,8 @@
-"""Part `backups`: what many VolumeBackups cost one operator: memory, CPU, ticks, requests.
+"""Part `backups`: what many VolumeBackups cost one operator: memory, CPU, reconciliations, requests.
 
 Some wait for a transfer slot, as many fail at their cloud again and again, and all others are Completed. The operator
-is a process of its own. API server, cloud and S3 store are stand-ins in this process: it needs no rig, and nothing but
-the operator is measured. A second case has two teams, of which one has thousands of broken objects.
+is a process of its own. API server, cloud and S3 store are stand-ins in this process: it needs no test environment, and
+nothing but the operator is measured. A second case has two teams, of which one has thousands of broken objects.
 """
 
 import base64

@@ -172,7 +172,7 @@ def delete_volumes(cloud: Cloud, volume_ids: list[str]) -> None:
 
 
 def poll(awaited: Any, what: str) -> None:
-    """As `until`, at a pace that is neither seen in the result nor felt by the cloud."""
+    """As `until`, at a rate that is neither seen in the result nor felt by the cloud."""
     deadline = time.monotonic() + LIMIT_SECONDS
     while not awaited():
         if time.monotonic() > deadline:

@@ -1,4 +1,5 @@
-"""Part `commands`: every command of a bank through the CLI, beside release 0.6.0, restic and borg. It needs no rig.
+"""Part `commands`: every command of a bank through the CLI, beside release 0.6.0, restic and borg. It needs no test
+environment.
 
 `--only` selects sections, and keeps the earlier results of the others. No figure combines two sections. prose.py has
 the method.
@@ -65,7 +66,7 @@ class Setup:
 
 
 class Comparison:
-    """Lets the tools take turns at each command. A tool that has failed takes no further turn."""
+    """Lets the tools alternate at each command. A tool that has failed takes no further turn."""
 
     def __init__(self, setup: Setup, tools: Sequence[Tool], about: Measurement) -> None:
         self._setup = setup

@@ -1,4 +1,5 @@
-"""Part `days`: what a month of nightly backups stores, beside cinder-backup and restic. It needs root, and no rig.
+"""Part `days`: what a month of nightly backups stores, beside cinder-backup and restic. It needs root, and no test
+environment.
 
 A workload is recorded once, below .bench/. What the peers store of it is kept with it: neither depends on our code.
 """
@@ -52,7 +53,7 @@ def run(bench: Bench, _stage: object) -> None:
 
 @contextmanager
 def installer() -> Iterator[RealEnvironment]:
-    """A rig without parts: it installs, and starts nothing."""
+    """A test environment without parts: it installs, and starts nothing."""
     with tempfile.TemporaryDirectory(prefix="bench-") as state:
         yield RealEnvironment(Path(state), Ports(0), ())
 
@@ -76,7 +77,7 @@ def recorded(bench: Bench, workload: str, days: int) -> Path:
 
 
 def _replayed(workload: str, folder: Path, days: int, disk: Path) -> Iterator[Measurement]:
-    """Makes an empty disk what it was in each night, and yields the beginning of that night's measurement."""
+    """Makes an empty disk what it was on each day, and yields the beginning of that night's measurement."""
     for day in range(days + 1):
         changes = recording.changes(folder, day)
         changes.write(disk)

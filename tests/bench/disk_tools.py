@@ -1,4 +1,5 @@
-"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts that need no rig.
+"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts that need no test
+environment.
 
 Each method does at once what is not to be measured, and returns the shell command that is. A restore ends with a flush.
 """
@@ -98,7 +99,7 @@ class DiskTool:
 
 class Own(DiskTool):
     """Jobs as the operator starts them, with the defaults of a new bank. The operator's own share is the session and
-    the seal; for those it reaches the store at `beside`."""
+    the commit record; for those it reaches the store at `beside`."""
 
     def __init__(self, store: LocalStore, disk: Path, beside: LocalStore, name: str = names.OWN) -> None:
         super().__init__(store, disk)

@@ -1,4 +1,4 @@
-"""Part `far`: the data path to a store that is 80 ms away, beside rclone and restic. It needs no rig."""
+"""Part `far`: the data path to a store that is 80 ms away, beside rclone and restic. It needs no test environment."""
 
 import os
 import shutil
@@ -44,7 +44,7 @@ def run(bench: Bench, _stage: object) -> None:
 
 
 def _first_backups(bench: Bench, disk: Path) -> None:
-    """What patches cost a first backup. Without the relay, which would hide it; by turns, as the difference is small;
+    """What patches cost a first backup. Without the relay, which would hide it; alternately, as the difference is small;
     and into memory, as the time of a disk's writes varies by more than that difference."""
     both = (names.OWN, names.OWN_WITHOUT_PATCHES)
     for turn in range(FIRST_BACKUP_ROUNDS):

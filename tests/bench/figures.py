@@ -179,7 +179,7 @@ def figures(results: Results) -> tuple[dict[str, float | None], dict[str, str]]:
 
 
 def nightly(rows: Iterable[Measurement], workload: str, tool: str, counted: str) -> list[int]:
-    """What was counted in each night, beginning with the first backup. Empty unless our last night was restored."""
+    """What was counted on each day, beginning with the first backup. Empty unless our last day was restored."""
     own = [row for row in rows if row.case == workload and not row.error]
     if not any(row.action == names.RESTORE for row in own):
         return []
@@ -187,7 +187,7 @@ def nightly(rows: Iterable[Measurement], workload: str, tool: str, counted: str)
 
 
 def aging(rows: Iterable[Measurement], workload: str, counted: str) -> dict[int, float]:
-    """By night: what a restore took, as a multiple of what that of a first backup took."""
+    """By day: what a restore took, as a multiple of what that of a first backup took."""
     found = {(row.action, row.round): row.counts for row in rows if row.case == workload}
     return {
         day: found[names.YEAR, day][counted] / first[counted]
@@ -197,7 +197,7 @@ def aging(rows: Iterable[Measurement], workload: str, counted: str) -> dict[int,
 
 
 def _stored_ratio(workload: str, peer: str, rows: Sequence[Measurement]) -> float | str:
-    """Of the means of the nights after the first backup, as a peer may have run fewer."""
+    """Of the means of the days after the first backup, as a peer may have run fewer."""
     theirs, ours = (nightly(rows, workload, tool, names.STORED_BYTES)[1:] for tool in (peer, names.OWN))
     if not (theirs and ours):
         return why_missing(rows, names.RESTORE, names.OWN, workload)
@@ -262,7 +262,7 @@ def times_without_lock(month: LockedMonth) -> float:
 
 
 def vs_each_day(month: LockedMonth) -> float:
-    """One request for each object of each night's backup, by our retention requests and LISTs of versions."""
+    """One request for each object of each day's backup, by our retention requests and LISTs of versions."""
     ours = sum(retention_requests(each) + each[names.VERSION_LISTS] for each in month.days)
     return sum(each[names.NEEDED] for each in month.days) / ours
 
@@ -334,7 +334,7 @@ def _median_ratio(
 
 
 def standby_updates(rows: Sequence[Measurement]) -> list[list[int]]:
-    """The bytes fetched in each night, and those stored."""
+    """The bytes fetched on each day, and those stored."""
     return [nightly(rows, names.PG_LIGHT, names.OWN_CEPH, it) for it in (names.FETCHED_BYTES, names.STORED_BYTES)]
 
 

@@ -1,4 +1,5 @@
-"""Part `files`: what `files get` fetches for one small file, and the speed and memory of `bank serve`. Needs no rig."""
+"""Part `files`: what `files get` fetches for one small file, and the speed and memory of `bank serve`. Needs no test
+environment."""
 
 import filecmp
 import os

@@ -1,4 +1,4 @@
-"""Starts the parts of the rig that a benchmark needs, and stops them afterwards."""
+"""Starts the parts of the test environment that a benchmark needs, and stops them afterwards."""
 
 import os
 import subprocess
@@ -59,7 +59,8 @@ def ground(options: Options) -> Iterator[RealSites | None]:
 
 @contextmanager
 def stage_with(groups: list[str]) -> Iterator[RealSites]:
-    """A rig that was up before stays up, with what was added to it; one of our own is ended, also after Ctrl-C."""
+    """A test environment that was up before stays up, with what was added to it; one of our own is ended, also after
+    Ctrl-C."""
     was_up = _is_up()
     try:
         words = [word for group in groups for word in ("--only", group)]

@@ -1,7 +1,8 @@
 """Part `import`: `cinderbank bank import` beside borg and restic, from a file into a directory on the same disk.
 
-It needs no rig, and root only to install borg if that is missing. Each tool has its default settings, makes its data
-durable, and is timed as a whole process. The file was just written, so it is in the page cache for all of them.
+It needs no test environment, and root only to install borg if that is missing. Each tool has its default settings,
+makes its data durable, and is timed as a whole process. The file was just written, so it is in the page cache for all
+of them.
 """
 
 import os
@@ -72,7 +73,7 @@ def install_tools(bench: Bench) -> dict[str, Commands]:
 
 
 def compare(bench: Bench, about: Measurement, tools: dict[str, Commands], folder: Path) -> None:
-    """The tools take turns to store the file `disk` of the folder. The first round is read back and compared."""
+    """The tools alternate to store the file `disk` of the folder. The first round is read back and compared."""
     order = list(tools.items())
     for turn in range(bench.options.rounds):
         for tool, commands in order[turn % len(order) :] + order[: turn % len(order)]:

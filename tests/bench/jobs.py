@@ -1,6 +1,6 @@
 """Part `jobs`: many backups at once, with transfers as Kubernetes Jobs and as processes of the operator.
 
-It needs only the rig's Kubernetes. Cloud, S3 store and node are stand-ins in this process.
+It needs only the test environment's Kubernetes. Cloud, S3 store and node are stand-ins in this process.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""A MinIO of the benchmark's own on loopback, for the parts that need no rig."""
+"""A MinIO of the benchmark's own on loopback, for the parts that need no test environment."""
 
 import re
 import shutil

@@ -1,6 +1,7 @@
-"""Part `locks`: the requests that object lock adds to a month of nightly backups. Counts only, and needs no rig.
+"""Part `locks`: the requests that object lock adds to a month of nightly backups. Counts only, and needs no test
+environment.
 
-The product's own backup runs against a MinIO bucket with object lock. The writer's clock gains a day each night. That of the
+The product's own backup runs against a MinIO bucket with object lock. The writer's clock gains a day each day. That of the
 store does not, so every lock is in its future and none ends.
 """
 
@@ -46,7 +47,7 @@ CHUNK_BYTES, BLOCK_BYTES = 16 << 10, 1 << 10
 CHUNKS, DAYS = 2_048, 35
 QUICK_CHUNKS, QUICK_DAYS = 128, 12
 PATCHED_CHUNKS, REWRITTEN_CHUNKS = 8, 2
-"""Each night so many chunks get one new block, and so many get only new ones."""
+"""Each day so many chunks get one new block, and so many get only new ones."""
 
 
 def run(bench: Bench, _stage: object) -> None:
@@ -74,7 +75,7 @@ class _Clock(SystemClock):
 
 @dataclass
 class Generation:
-    """The nights whose backups have one end of their lock."""
+    """The days whose backups have one end of their lock."""
 
     days: int = 0
     needed: set[str] = field(default_factory=set)
@@ -101,7 +102,7 @@ def counted(requests: list[Request]) -> dict[str, int]:
 
 
 def _month(store: LocalStore, seen: Wire, case: str, chunks: int, days: int) -> Iterator[Measurement]:
-    """Backs up each night into a bank with a lock and into one without. Raises ValueError if the last backup lacks a lock:
+    """Backs up each day into a bank with a lock and into one without. Raises ValueError if the last backup lacks a lock:
     few requests would mean nothing then."""
     clock, disk = _Clock(), store.folder / case
     keks = (parse_kek(base64.b64encode(os.urandom(32)), "the bench's key"),) if case == names.ENCRYPTED else ()
@@ -113,7 +114,7 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, days: int) -> 
         return closing(S3Store(location, S3Credentials(ROOT_KEYS.access_key, ROOT_KEYS.secret_key)))
 
     def back_up(backup_id: BackupId, lock: LockSetting | None) -> list[Request]:
-        """With a bank that is newly opened, so that nothing is remembered from the night before."""
+        """With a bank that is newly opened, so that nothing is remembered from the day before."""
         with opened(seen.endpoint, lock) as counted_store:
             bank = StoredBank(counted_store, SITE, now=clock.now, keks=keks, patches=True, lock=lock)
             bank.open_session(SITE, backup_id, VOLUME)
@@ -148,7 +149,7 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, days: int) -> 
 
 
 def _days(disk: Path, chunks: int, days: int) -> Iterable[int]:
-    """Makes the disk what it is in each night, the same in each run. Night 0 has the first backup."""
+    """Makes the disk what it is on each day, the same in each run. Day 0 has the first backup."""
     chance = random.Random(0)
     disk.write_bytes(chance.randbytes(chunks * CHUNK_BYTES))
     yield 0
@@ -162,7 +163,8 @@ def _days(disk: Path, chunks: int, days: int) -> Iterable[int]:
 
 
 def _needs(bank: StoredBank, store: S3Store, backup_id: BackupId) -> tuple[datetime, set[str], int]:
-    """Until when the seal claims the lock, the keys of all objects that the backup needs, and its chunks with patches."""
+    """Until when the commit record states the lock, the keys of all objects that the backup needs, and its chunks with
+    patches."""
     committed = state.read_live_commit(store, SITE, backup_id)
     if committed is None or committed.commit_record.locked_until is None:
         raise ValueError(f"backup {backup_id} claims no lock")

@@ -40,7 +40,7 @@ class Measurement:
     api_writes: Mapping[str, int] = field(default_factory=dict)
     """What the Kubernetes API server was asked to write, by kind and verb."""
     counts: Mapping[str, int] = field(default_factory=dict)
-    """What else was counted: ticks, requests."""
+    """What else was counted: reconciliations, requests."""
     kept_from: Run | None = None
     """The run that measured this, if a later run of the part has only kept it."""
 

@@ -57,7 +57,7 @@ RESTORE_LAYERS, COPY_IN_POD = "restore with eight layers of patches", "copy of t
 
 WORKLOADS = ("pg_light", "pg_zipf", "pg_heavy", "system", "deleted", "trimmed")
 PG_LIGHT, PG_ZIPF, PG_HEAVY, SYSTEM, DELETED, TRIMMED = WORKLOADS
-"""The cases of part `nights`. The `round` of a measurement is its night; night 0 has the first backup."""
+"""The cases of part `nights`. The `round` of a measurement is its day; day 0 has the first backup."""
 DAY, YEAR, YEAR_FIRST = "night", "restore, in a year of nights", "restore of a first backup of the same content"
 YEAR_DAYS, YEAR_WORKLOADS = 365, (PG_LIGHT, PG_ZIPF, PG_HEAVY)
 CHANGED_BYTES, STORED_BYTES, OBJECTS = "bytes changed", "bytes stored", "objects stored"
@@ -65,7 +65,7 @@ REQUESTS, FETCHED_BYTES = "requests", "bytes fetched"
 """What part `nights` counts."""
 LOCK_CASES = ("plain", "encrypted")
 PLAIN, ENCRYPTED = LOCK_CASES
-"""The cases of part `locks`. The `round` of a measurement is its NIGHT or its GENERATION, from 0."""
+"""The cases of part `locks`. The `round` of a measurement is its `DAY` or its GENERATION, from 0."""
 GENERATION, DAYS, CHUNKS, PATCHED = "generation", "nights", "chunks", "chunks with patches"
 RETENTION_PUTS, RETENTION_GETS, VERSION_LISTS = "retention PUTs", "retention GETs", "LISTs of versions"
 NEEDED, MAX_OF_ONE, WITHOUT_LOCK = "needed objects", "most for one object", "requests without lock"

@@ -26,7 +26,7 @@ from tests.ui.command import command, store
 NAMESPACE = "large"
 DAYS = 20
 REAL_BYTES = 6656
-"""The JSON of a VolumeBackup that a policy has made on the rig."""
+"""The JSON of a VolumeBackup that a policy has made on the test environment."""
 LOOK_SECONDS = 0.02
 
 
@@ -79,7 +79,7 @@ def _visit(bench: Bench, cluster: Cluster, browser: Browser, volumes: int, about
 
 
 def _fill(cluster: Cluster, volumes: int) -> None:
-    """Each volume gets NIGHTS VolumeBackups and two RecoveryPoints."""
+    """Each volume gets DAYS VolumeBackups and two RecoveryPoints."""
     cluster.run_kubectl("create", "namespace", NAMESPACE)
     path = store(cluster, NAMESPACE, samples.made("pattern", 1))
     managed = {"managedFields": cluster.request("GET", path)["metadata"]["managedFields"]}

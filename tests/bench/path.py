@@ -109,7 +109,7 @@ def image(stage: RealSites, case: str, size_mib: int) -> Iterator[tuple[str, Sou
 
 
 def pieces(case: str, size_mib: int, seed: int = 7) -> Iterator[bytes]:
-    """MiB by MiB: noise; or by turns noise and text (words by Zipf's law, some 4 : 1 by zstd).
+    """MiB by MiB: noise; or alternately noise and text (words by Zipf's law, some 4 : 1 by zstd).
 
     No piece comes twice: what is measured is not how well a tool finds duplicates.
     """

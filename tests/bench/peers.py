@@ -1,6 +1,6 @@
-"""Part `peers`: compares complete backups and restores with cinder-backup, in alternating turns.
+"""Part `peers`: compares complete backups and restores with cinder-backup, in alternating rounds.
 
-The results are saved after each turn, and the most important turns come first, so a run may be interrupted.
+The results are saved after each round, and the most important rounds come first, so a run may be interrupted.
 """
 
 import os

@@ -74,7 +74,7 @@ class Scale(PolicyOperator):
     _measuring = False
 
     def round(self) -> Cost:
-        """Every policy is ticked until it rests; then the watches tell what was made."""
+        """Every policy is reconciled until it rests; then the watches tell what was made."""
         self.api_calls.clear()
         self.asked.clear()
         self.stand_in_seconds = 0.0

@@ -1,4 +1,4 @@
-"""Keeps the blocks of a disk that changed in each night, so that every tool and every run gets the same bytes."""
+"""Keeps the blocks of a disk that changed on each day, so that every tool and every run gets the same bytes."""
 
 import os
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ BLOCKS_AT_ONCE = 1024
 
 
 class Changes(NamedTuple):
-    """Of one night."""
+    """Of one day."""
 
     numbers: NDArray[np.int64]
     blocks: NDArray[np.uint64]

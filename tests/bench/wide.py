@@ -1,6 +1,6 @@
 """Part `wide`: a store that limits each connection, with release 0.5.0 and rclone beside this version.
 
-Each section has its own store, and saves its results. Only the last one needs the rig, and starts it.
+Each section has its own store, and saves its results. Only the last one needs the test environment, and starts it.
 """
 
 import os

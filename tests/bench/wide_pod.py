@@ -1,4 +1,5 @@
-"""Runs a Job of part `wide` on the rig's node, where the kubelet states its budget and the kernel enforces its limit.
+"""Runs a Job of part `wide` on the test environment's node, where the kubelet states its budget and the kernel enforces
+its limit.
 
 The Job copies a backup between two banks. That needs no volume, and holds the buffers of a restore and of a backup.
 """

@@ -1,6 +1,6 @@
 """What happens to the disks of part `days` in a day: a real PostgreSQL, a system disk, files that come and go.
 
-`python -m tests.bench.workloads NAME NIGHTS FOLDER` lives through the days on a real ext4, and records each night. It
+`python -m tests.bench.workloads NAME DAYS FOLDER` lives through the days on a real ext4, and records each day. It
 needs root, and a mount namespace of its own. The amounts are for a disk of 1 GiB.
 """
 
@@ -189,7 +189,7 @@ def _between(before: tuple[object, ...], after: tuple[object, ...]) -> Iterator[
 
 
 def record(workload: str, days: int, folder: Path) -> None:
-    """Night 0 is the disk before the first day. The file system is frozen for each night, as a hook would do it."""
+    """Day 0 is the disk before the first day. The file system is frozen for each day, as a hook would do it."""
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as work:
         disk, root = Path(work, "disk"), Path(work, "root")
         Path(work).chmod(0o755)

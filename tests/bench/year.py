@@ -1,7 +1,7 @@
-"""What a restore costs after a year of nights, beside that of a first backup of the same content.
+"""What a restore costs after a year of days, beside that of a first backup of the same content.
 
 The product's own backup and restore run on one group of chunks, with the store in memory. Groups share
-nothing but the index. After the recorded nights their changes come again, each month moved to other blocks of the
+nothing but the index. After the recorded days their changes come again, each month moved to other blocks of the
 same chunks: in their old places they would change nothing.
 """
 
@@ -74,7 +74,7 @@ def _live(folder: Path, recorded_days: int, days: int) -> None:
 
 
 def moved(changes: Changes, blocks: int) -> Changes:
-    """Each block so much later in its chunk, which is a ring."""
+    """Each block so much later in its chunk, with wraparound."""
     chunks, places = np.divmod(changes.numbers, CHUNK_BLOCKS)
     return Changes(chunks * CHUNK_BLOCKS + (places + blocks) % CHUNK_BLOCKS, changes.blocks)
 

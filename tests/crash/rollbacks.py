@@ -1,4 +1,4 @@
-"""An application with claims, and the restores that swap its volumes. Its controller acts before each read."""
+"""An application with PVCs, and the restores that replace its volumes. Its controller acts before each read."""
 
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
@@ -19,10 +19,10 @@ from tests.fakes.transfers import FakeTransfers
 
 @dataclass
 class Application(FakePvcs):
-    """A StatefulSet, or with `makes_pvcs` False a Deployment. A claim without a reserved volume is provisioned."""
+    """A StatefulSet, or with `makes_pvcs` False a Deployment. A PVC without a reserved volume is provisioned."""
 
     wanted: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """The claims of each Pod."""
+    """The PVCs of each Pod."""
     makes_pvcs: bool = True
     starts: list[tuple[str, tuple[str, ...]]] = field(default_factory=list)
     """Each start of a Pod, with its Cinder volumes."""

@@ -1,4 +1,5 @@
-"""Runs backups and restores on fakes, tick by tick, and can kill the operator before and after every effect."""
+"""Runs backups and restores on fakes, reconciliation by reconciliation, and can kill the operator before and after
+every effect."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
@@ -154,8 +155,8 @@ def run(
     reconciliations: int = RECONCILIATIONS_AT_MOST,
     each: Callable[[], None] = lambda: None,
 ) -> Simulation:
-    """Tick until nothing is left to do (or `until`), restarting the operator after each crash. `each` is called before
-    every tick."""
+    """Reconciliation until nothing is left to do (or `until`), restarting the operator after each crash. `each` is
+    called before every reconciliation."""
     for _ in range(reconciliations):
         each()
         if simulation.stored.gone or (until is not None and until(simulation)):

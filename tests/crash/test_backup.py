@@ -1,4 +1,4 @@
-"""A backup is interrupted at every effect: it still ends with one sealed backup, and nothing temporary is left."""
+"""A backup is interrupted at every effect: it still ends with one committed backup, and nothing temporary is left."""
 
 from itertools import product
 
@@ -186,7 +186,7 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, st
 @pytest.mark.parametrize("how", ["cancel", "delete"])
 @pytest.mark.parametrize("late_seconds", [0, 25])
 def test_leaving_while_a_create_has_no_answer(verb: str, how: str, late_seconds: float) -> None:
-    """The resource turns up after the cancel: it is caught, not leaked."""
+    """The resource appears after the cancel: it is caught, not leaked."""
     simulation = BackupSimulation()
     for kind in ("snapshot", "volume", "image"):
         simulation.cloud.appear_late(kind, late_seconds)

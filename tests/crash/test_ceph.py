@@ -68,7 +68,7 @@ def warnings(simulation: Any) -> list[str]:
 
 
 def last_status(kind: str, simulation: Any) -> Any:
-    """Writes the status of each tick through the API model, which must return the same memory."""
+    """Writes the status of each reconciliation through the API model, which must return the same memory."""
     model, status = VolumeBackupStatus if kind == "backup" else VolumeRestoreStatus, None
     for result in simulation.results:
         status = model.of(result.state, result.report, status, 1, simulation.clock.now()).dump()

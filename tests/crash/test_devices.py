@@ -37,7 +37,7 @@ def site(kind: str, cluster: str = "same project", **request: Any) -> Any:
     request["timeouts"] = RunTimeouts(attach=timedelta(seconds=3))
     made = BackupSimulation(**request) if kind == "backup" else RestoreSimulation(drill=kind == "drill", **request)
     made.transfers.devices = FakeDevices(made.cloud, **CLUSTERS[cluster])
-    cloud = made.cloud  # fewer ticks that only wait
+    cloud = made.cloud  # fewer reconciliations that only wait
     cloud.snapshot_seconds = cloud.clone_seconds = cloud.delete_seconds = cloud.download_seconds = 0.2
     cloud.upload_seconds = 1.2
     return made

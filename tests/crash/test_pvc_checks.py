@@ -1,4 +1,4 @@
-"""A restored claim can be used by a Pod, or the plan says why not."""
+"""A restored PVC can be used by a Pod, or the plan says why not."""
 
 from dataclasses import replace
 

@@ -67,7 +67,7 @@ def outcome_of(simulation: Simulation) -> tuple[Phase, str]:
     return outcome.phase, outcome.reason
 
 
-# Into a claim.
+# Into a PVC.
 
 
 def test_a_pvc_is_made_and_bound() -> None:
@@ -170,7 +170,7 @@ def test_what_was_made_and_is_gone_is_made_again() -> None:
     assert_claimed(simulation)
 
 
-# A claim that is there already.
+# A PVC that is there already.
 
 
 def test_an_unbound_pvc_that_fits_is_used_and_kept() -> None:
@@ -193,7 +193,7 @@ def test_an_unbound_pvc_that_fits_is_used_and_kept() -> None:
     assert_gone(simulation)
 
 
-# A persistent volume that somebody has given to another claim.
+# A persistent volume that somebody has given to another PVC.
 
 REHOMED: list[tuple[dict[str, Any], dict[str, Any] | None]] = [
     ({"pvc_name": "other", "pvc_uid": "another-uid"}, None),
@@ -352,7 +352,7 @@ def test_a_dry_run_plans_the_pvc_and_makes_nothing() -> None:
 )
 @pytest.mark.parametrize("late", [False, True])
 def test_a_pvc_that_can_not_have_it(there: dict[str, Any], reason: str, late: bool) -> None:
-    """At best nothing was made; one that turns up while the data moves is left alone all the same."""
+    """At best nothing was made; one that appears while the data moves is left alone all the same."""
     simulation = simulated(PvcRequest("data", "", ("ReadWriteOnce",)))
     if late:
         run(simulation, until=lambda s: s.steps[-1:] == ["StartTransfer"])
@@ -415,7 +415,7 @@ def test_a_cloud_that_is_not_the_drivers_makes_no_persistent_volume() -> None:
     assert_claimed(simulation)
 
 
-# Of a claim.
+# Of a PVC.
 
 
 def claimed_backup() -> BackupSimulation:

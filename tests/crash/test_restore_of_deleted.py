@@ -20,7 +20,7 @@ FILLED = READING[1:]
 
 
 def delete(simulation: RestoreSimulation) -> None:
-    """As the bank's owner does it, and then a collection."""
+    """As the bank's owner does it, and then a garbage collection."""
     simulation.bank.sessions[BACKUP_ID].has_tombstone = True
     simulation.bank.collect()
 

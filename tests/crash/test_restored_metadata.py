@@ -1,4 +1,4 @@
-"""What a restored volume inherits of its source, and what a plan says about a claim that was not recorded."""
+"""What a restored volume inherits of its source, and what a plan says about a PVC that was not recorded."""
 
 from dataclasses import replace
 

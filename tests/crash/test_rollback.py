@@ -1,4 +1,4 @@
-"""Claims get restored volumes in place of their own. Whatever is interrupted, both old and new data stay."""
+"""PVCs get restored volumes in place of their own. Whatever is interrupted, both old and new data stay."""
 
 import pickle
 from dataclasses import replace
@@ -68,7 +68,7 @@ def assert_untouched(site):
 
 
 def assert_put_back(site, had=None):
-    """All Pods run on the volumes that they `had`. Any other volume was bound once, and no new claim can get it."""
+    """All Pods run on the volumes that they `had`. Any other volume was bound once, and no new PVC can get it."""
     app, had = site.pvcs, had or site.first
     assert volumes(site) == had and app.provisioned == site.first and sorted(app.pods) == ["db0", "db1"]
     starts = [set(of) <= set(had) for _, of in app.starts]

@@ -1,4 +1,4 @@
-"""A swap that is stuck or canceled gives its whole set the old volumes back, unless a Pod has started on a new one."""
+"""A rollback that is stuck or canceled gives its whole set the old volumes back, unless a Pod has started on a new one."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,4 +1,4 @@
-"""On an array that rounds sizes up, a backup has the whole disk, and restores and drills have room for it."""
+"""On an array that rounds sizes up, a backup has the whole disk, and restores and drills have space for it."""
 
 import pytest
 

@@ -127,8 +127,8 @@ class OperatorWithHooks(NamespaceWithBackup):
         self.see(key)
 
     def work(self, until: str = "", late_poll_seconds: float = 0.5) -> OperatorWithHooks:
-        """Ticks until the first backup is in this stage, or until all have ended. After two minutes the queue is looked
-        at only every `late_poll_seconds`."""
+        """Reconciliations until the first backup is in this stage, or until all have ended. After two minutes the queue
+        is looked at only every `late_poll_seconds`."""
         late_at = self.clock.now() + timedelta(minutes=2)
         end, working = self.clock.now() + timedelta(hours=6), set(self.keys)
         while working and self.raw(self.keys[0]).get("status", {}).get("set", {}).get("stage") != until:

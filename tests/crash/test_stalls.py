@@ -57,7 +57,7 @@ def held(site):
 
 
 def live(site, hours, poll_seconds=120):
-    """Ticks for so long, or to the end. Returns Ready and Stalled of each tick before the outcome."""
+    """Reconciliations for so long, or to the end. Returns Ready and Stalled of each reconciliation before the outcome."""
     end, said = site.clock.now() + timedelta(hours=hours), []
     while site.clock.now() < end and (result := site.reconcile()).requeue_after_seconds is not None:
         assert told(site, "Ready").message and told(site, "Ready").reason != "InternalError"

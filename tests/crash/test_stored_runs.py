@@ -46,7 +46,7 @@ def continued(state, seconds_later=30):
 
 
 def spoiled(site):
-    """Changes the bytes of the scratch volume after each tick. True once the drill has ended."""
+    """Changes the bytes of the scratch volume after each reconciliation. True once the drill has ended."""
     for volume in site.cloud.volumes.values():
         volume.content = "other bytes"
     outcome = site.stored.record.state.outcome

@@ -32,7 +32,7 @@ def state_of(simulation: Simulation) -> RunState:
 
 
 def assert_committed(simulation: BackupSimulation, transport: str, reason: str) -> None:
-    """One snapshot, one sealed backup with the volume's own bytes, nothing left."""
+    """One snapshot, one committed backup with the volume's own bytes, nothing left."""
     state = state_of(simulation)
     assert state.outcome is not None and state.outcome.phase is Phase.COMPLETED
     assert (state.transport, state.transport_reason) == (transport, reason)
@@ -187,7 +187,7 @@ def test_a_backup_that_falls_back_with_one_crash(
 def test_a_backup_that_falls_back_with_two_crashes(
     prepare: Callable[[BackupSimulation], None], transport: str, reason: str, stride: int
 ) -> None:
-    """The first one between the upload that fails and the seal: the rest is as without a fall-back."""
+    """The first one between the upload that fails and the commit record: the rest is as without a fall-back."""
     clean = backup_with(prepare)
     begin = begun_before(clean, "upload_to_image")
     end = begun_before(clean, "seal")

@@ -48,7 +48,7 @@ def test_it_can_be_deleted() -> None:
 
 
 def _fails_ahead(simulation: Simulation, verb: str, error: CinderbankError, ahead_seconds: float) -> None:
-    """The tick that fails writes every time by a clock that is ahead; the cloud's own is right."""
+    """The reconciliation that fails writes every time by a clock that is ahead; the cloud's own is right."""
     simulation.faults.fail_next(verb, error)
     run(simulation, until=lambda it: bool(it.results and it.results[-1].error))
     record, ahead = simulation.stored.record, timedelta(seconds=ahead_seconds)

@@ -101,7 +101,7 @@ def wait_for_operator(system: Namespace) -> None:
 
 
 def keep_log(site: RealSite) -> None:
-    """Appends the log of the operator's Pod to the rig's log `operator-ceph`."""
+    """Appends the log of the operator's Pod to the test environment's log `operator-ceph`."""
     with suppress(Refused), site.stage.test_env.log("operator-ceph").open("a") as log:
         log.write(site.namespace(OPERATOR_NAMESPACE).run("logs", DEPLOYMENT))
 

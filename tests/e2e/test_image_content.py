@@ -1,7 +1,7 @@
 """Volumes whose content looks like a disk image: the same bytes are restored, or no backup is committed.
 
 Cinder guesses the format of a volume from its content when it creates an image, and unpacks a disk image that it finds;
-see ADR 76. The expected results were measured on this rig.
+see ADR 76. The expected results were measured on this test environment.
 """
 
 from collections.abc import Iterator

@@ -41,7 +41,7 @@ def run(installed: Path, words: str, folder: Path, **variables: str) -> str:
 
 
 def test_the_first_commands_of_the_readme_work(installed: Path, tmp_path: Path) -> None:
-    """It needs no rig."""
+    """It needs no test environment."""
     assert run(installed, "cinderbank --version", tmp_path) == f"cinderbank {installed_version()}\n"
     try_it(installed, tmp_path)
 

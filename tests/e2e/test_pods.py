@@ -47,7 +47,7 @@ def start_operator(site, namespace):
 
 
 def pod(stage, name):
-    """It has the claim of its name at /data."""
+    """It has the PVC of its name at /data."""
     container = {
         "name": "app",
         "image": image.push(stage.test_env),

@@ -1,4 +1,4 @@
-"""A StatefulSet with an xfs claim and a Block claim is rolled back twice from the backups of its policy, on a real node."""
+"""A StatefulSet with an xfs PVC and a Block PVC is rolled back twice from the backups of its policy, on a real node."""
 
 import json
 
@@ -56,7 +56,7 @@ def volumes(home):
 
 
 def run_policy(home, trigger):
-    """Returns once the present volume of each claim has a backup, and the policy is green."""
+    """Returns once the present volume of each PVC has a backup, and the policy is green."""
     spec = {
         "schedule": "0 0 29 2 *",
         "trigger": trigger,

@@ -1,4 +1,4 @@
-"""The whole life of a claim, on real nodes: written by a Pod at A, backed up in use, restored at B, read by a Pod there."""
+"""The whole life of a PVC, on real nodes: written by a Pod at A, backed up in use, restored at B, read by a Pod there."""
 
 from collections.abc import Iterator
 
@@ -42,7 +42,7 @@ def b(stage: RealSites, nodes: None) -> Iterator[Running]:
 
 
 def application(stage: RealSites) -> Object:
-    """A Deployment that keeps writing to the claim `data`."""
+    """A Deployment that keeps writing to the PVC `data`."""
     container = {
         "name": "app",
         "image": image.push(stage.test_env),
@@ -77,7 +77,7 @@ def test_a_pod_at_b_reads_what_a_pod_at_a_wrote(
     done = here.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)["status"]
     assert a.site.cloud.volume(done["source"]["volumeID"]).status == "in-use" and done["transport"] == "Device"
 
-    # The Deployment comes first, as from Git, and waits for its claim.
+    # The Deployment comes first, as from Git, and waits for its PVC.
     target = {"persistentVolumeClaim": {"name": "data", "reclaimPolicy": "Delete"}}
     there.apply(application(stage), restore("data", backup_id=done["backupID"], target=target, transport="Device"))
     there.wait_phase("vrs", "data", "Completed", seconds=LIMIT_SECONDS)

@@ -55,7 +55,7 @@ def pvc_manifest(name: str, storage_class: str) -> Object:
 
 
 def bound(namespace: Namespace, name: str) -> Object:
-    """The claim's persistent volume, once it has one."""
+    """The PVC's persistent volume, once it has one."""
     found = namespace.wait("pvc", name, lambda o: o.get("status", {}).get("phase") == "Bound", seconds=240)
     volume = namespace.get("pv", found["spec"]["volumeName"])
     assert volume is not None
@@ -83,7 +83,7 @@ def driver(stage: RealSites, a: Running, b: Running) -> Iterator[None]:
 
 @dataclass
 class BackedUpPvc:
-    """A backup of a claim of the driver's at site a."""
+    """A backup of a PVC of the driver's at site a."""
 
     scene: SiteNamespaces
     backup_id: str
@@ -134,7 +134,7 @@ def stateful_set() -> Object:
 
 
 def pod(node: StandInNode, owner: Object) -> Object:
-    """It uses the claim `data`."""
+    """It uses the PVC `data`."""
     container = {
         "name": "app",
         "image": "none",
@@ -254,7 +254,7 @@ def test_a_pvc_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
 
 @pytest.mark.nightly
 def test_a_pvc_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: BackedUpPvc, b: Running) -> None:
-    """One claim that was there before, one that the restore makes, and both objects deleted with Delete."""
+    """One PVC that was there before, one that the restore makes, and both objects deleted with Delete."""
     there = banked.scene.at_b
     there.apply(pvc_manifest("waiting", "by-hand"))
     for name in ("waiting", "fresh"):

@@ -1,4 +1,4 @@
-"""Several backups in a real project whose quota has room for one."""
+"""Several backups in a real project whose quota has space for one."""
 
 import json
 import os

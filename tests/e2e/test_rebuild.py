@@ -68,7 +68,7 @@ def bank_id(home: Namespace) -> str:
 
 
 def test_the_same_chart_at_b_finds_the_data_of_a(stage: RealSites, tmp_path: Path) -> None:
-    """In two namespaces side by side: one has its volumes reserved, the claims of the other have a dataSourceRef."""
+    """In two namespaces side by side: one has its volumes reserved, the PVCs of the other have a dataSourceRef."""
     a, b = stage.site("a"), stage.site("b")
     reserved, filled = names = [f"{each}-{os.urandom(3).hex()}" for each in ("reserved", "filled")]
     with serving(a, *names) as at_a:
@@ -121,7 +121,7 @@ def restores(shop: Shop) -> dict[str, Object]:
 
 
 def write(shop: Shop, number: int) -> None:
-    """Each claim gets other data, so that no two volumes can be mixed up."""
+    """Each PVC gets other data, so that no two volumes can be mixed up."""
     for replica, db in enumerate(shop.databases):
         db.sql(f"INSERT INTO orders VALUES ({replica * 100 + number})")
     shop.in_web(f"echo {number} >> /data/numbers; sync -f /data")
@@ -186,7 +186,7 @@ def test_three_replicas_go_back_and_forth(stage: RealSites, tmp_path: Path) -> N
 
             until(has_happened, LIMIT_SECONDS, what)
 
-        # The last replica does not end until it is told to, so the swap cannot be over before the last kill.
+        # The last replica does not end until it is told to, so the rollback cannot be over before the last kill.
         rollback = ("rollback", "--statefulset=db", "--yes")
         shop.databases[2].run("touch", "/tmp/linger")
         with one_restart(shop, "db"):

@@ -54,7 +54,7 @@ def nothing_is_left(scene: SiteNamespaces, a: Running) -> None:
 
 
 def stored(scene: SiteNamespaces) -> list[str]:
-    """What a backup keeps in the bank; the bank's own mark and that of each who writes to it, tombs of what
+    """What a backup keeps in the bank; the bank's own mark and that of each who writes to it, tombstones of what
     was given up and the scratch of a self-test under way are none."""
     others = re.compile("(second/)?bank.json|sites/[^/]+/(second/)?(tombs|rolls|probes|writers)/.*")
     return [key for key in scene.bucket.keys(scene.prefix) if not others.fullmatch(key)]

@@ -68,7 +68,7 @@ def test_a_restore_ends_right_or_clearly_when_its_backup_is_deleted(
         assert b.site.cloud.temporaries() == []
         assert left_of(name) == []
 
-    # The bank at b: with all rights, and with keys that can only read.
+    # The bank at b: with all permissions, and with keys that can only read.
     main = b.site.bank("main", prefix=scene.prefix, endpoint=gate.url)
     main["spec"]["validation"] = {"interval": "2s"}
     scene.at_b.secret("reader", reading_keys(stage, scene.prefix))

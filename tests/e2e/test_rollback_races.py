@@ -1,4 +1,5 @@
-"""Swaps beside the real StatefulSet, PersistentVolume and quota controllers, the real CSI provisioner, and a GitOps loop.
+"""Rollbacks beside the real StatefulSet, PersistentVolume and quota controllers, the real CSI provisioner, and a GitOps
+loop.
 
 The operator has only the RBAC and the admission policies of deploy/. Scheduler and kubelet are a stand-in that records
 the volumes on which each Pod starts.
@@ -222,7 +223,7 @@ def test_the_guard_holds_while_the_operator_is_dead(app, a):
 
 @pytest.mark.parametrize("is_synced", [False, True], ids=["StatefulSet", "GitOps"])
 def test_no_pod_starts_on_an_empty_volume_in_thirty_rollbacks(app, is_synced):
-    """In every third swap the template stops fitting after the last check. The next swap is then refused first."""
+    """In every third rollback the template stops fitting after the last check. The next rollback is then refused first."""
     with app.synced_every_second() if is_synced else nullcontext():
         for number in range(ROLLBACKS):
             words = REPLACE if number % 10 == 9 else app.undo_of_last_rollback()

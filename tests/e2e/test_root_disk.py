@@ -1,4 +1,5 @@
-"""A policy backs up the root disks of servers that boot from an image, with a real Nova and the rig's compute driver."""
+"""A policy backs up the root disks of servers that boot from an image, with a real Nova and the test environment's
+compute driver."""
 
 import os
 import random

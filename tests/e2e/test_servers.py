@@ -158,7 +158,7 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     assert (found["status"], found["image"], found["flavor"]["original_name"]) == ("ACTIVE", "", nova.FLAVOR_ID)
     root, data, files = new.volumes()
     assert [b.site.volume_sha256(each) for each in (root, files)] == hashes
-    new.detach(data)  # the rig's hypervisor has devices only for volumes that are attached later
+    new.detach(data)  # the test environment's hypervisor has devices only for volumes that are attached later
     with database(stage.test_env, there, "postgresql", new.attach(data)) as restored:
         rows = restored.rows()
     print(f"{committed} rows before the freeze, {len(rows)} restored, {db.committed} at the end of the backup")

@@ -26,7 +26,7 @@ def is_locked(status):
 
 
 def back_up_by_the_operator(here, bucket, keys, volume_id, more):
-    """A policy makes two backups with a copy each, under the printed rights. Returns their ids."""
+    """A policy makes two backups with a copy each, under the printed permissions. Returns their ids."""
     copies = LockedBucket(bucket.server)
     for name, place, its_keys in (("copies", copies, copies.keys()), ("main", bucket, keys)):
         (here.folder / "access-key-id").write_text(its_keys.access_key)

@@ -1,4 +1,4 @@
-"""Runs a command of the rig: `python3 -m tests.environment up`."""
+"""Runs a command of the test environment: `python3 -m tests.environment up`."""
 
 import sys
 

@@ -144,7 +144,7 @@ def prepare_venv(test_env: RealEnvironment) -> None:
 
 
 def prepare_packages(test_env: RealEnvironment) -> None:
-    """All packages; where Ceph's cannot be had, the rig goes on with NFS at both sites."""
+    """All packages; where Ceph's cannot be had, the test environment goes on with NFS at both sites."""
     ensure(test_env, ALWAYS)
     wanted = {site: test_env.backend(site) for site in ("a", "b")}
     if "rbd" in wanted.values():

@@ -1,4 +1,4 @@
-"""Reads the command line and runs one command of the rig."""
+"""Reads the command line and runs one command of the test environment."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""One Kubernetes cluster of the rig: its addresses, its certificates and its client."""
+"""One Kubernetes cluster of the test environment: its addresses, its certificates and its client."""
 
 import base64
 import json
@@ -41,7 +41,7 @@ class Cluster:
 
     site: str
     state: Path
-    """The rig's state folder; the cluster's own is `folder`."""
+    """The test environment's state folder; the cluster's own is `folder`."""
     ports: Ports
 
     @property

@@ -1,6 +1,6 @@
 """Starts the real Cinder CSI driver and external-provisioner at both sites.
 
-An optional part: the tests that need it bring it up (`up(only=("csi",))`), beside a rig that is up.
+An optional part: the tests that need it bring it up (`up(only=("csi",))`), beside a test environment that is up.
 Per site one driver, with the credentials of that site's first project, and one provisioner, as the
 cluster's administrator. A Pod can mount their volumes only with the part `devices`. Without Nova the driver
 only wants to find a `compute` service in the catalogue.

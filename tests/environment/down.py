@@ -1,4 +1,4 @@
-"""`down`: stops everything that this clone's rig has started, and deletes its state."""
+"""`down`: stops everything that this clone's test environment has started, and deletes its state."""
 
 import os
 import shutil
@@ -15,7 +15,7 @@ from tests.environment.up import alone
 
 
 def down(state: Path = STATE) -> None:
-    """Returns when every process of the rig is gone and `.rig` is removed. The cache stays."""
+    """Returns when every process of the test environment is gone and `.rig` is removed. The cache stays."""
     with alone():
         if not state.exists():
             print("there is no rig in this clone")
@@ -26,7 +26,7 @@ def down(state: Path = STATE) -> None:
         names = [name for name in supervisor.recorded() if name != namespace.NAME]
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(supervisor.kill_recorded, names))
-        # Last: the mounts of the rig live as long as a process in its namespace does.
+        # Last: the mounts of the test environment live as long as a process in its namespace does.
         supervisor.kill_recorded(namespace.NAME)
         nova.remove_disks(state)
         hypervisor.remove_taps(state)

@@ -1,4 +1,4 @@
-"""Writes .rig/env, which gives a shell the addresses and credentials of the rig."""
+"""Writes .rig/env, which gives a shell the addresses and credentials of the test environment."""
 
 import os
 import shlex

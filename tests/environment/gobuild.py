@@ -1,4 +1,5 @@
-"""Builds the rig's Go programs from pinned modules, once per machine. As a command it builds those of `make test-real`.
+"""Builds the test environment's Go programs from pinned modules, once per machine. As a command it builds those of
+`make test-real`.
 
 Promise: `build(program, cache)` returns a folder that holds every binary of the program, built from
 exactly the go.mod and go.sum committed beside this file. A build that was killed leaves nothing a

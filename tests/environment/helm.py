@@ -1,7 +1,7 @@
 """Installs Helm, for the tests that install the chart.
 
 An optional part: the test that needs it brings it up (`up(only=("helm",))`). `python -m tests.environment.helm` prints where it
-is, without any rig, for `make manifest`.
+is, without any test environment, for `make manifest`.
 """
 
 import shutil

@@ -1,10 +1,10 @@
 """Starts a Kubernetes control plane for each site: etcd, API server and controller manager.
 
 They are the real ones: CRD validation by CEL, RBAC, garbage collection, Jobs that make their Pods,
-claims that bind to volumes. A Pod stays Pending: scheduler and node are an optional part, node.py.
+PVCs that bind to volumes. A Pod stays Pending: scheduler and node are an optional part, node.py.
 
 Tests get a cluster by `cluster(rig, "a")`; its `kubeconfig` is the administrator's, and
-`kubeconfig_for_service_account` gives one with exactly the rights that the RBAC of deploy/ grants.
+`kubeconfig_for_service_account` gives one with exactly the permissions that the RBAC of deploy/ grants.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Sends one HTTP request to a server of the rig, without a proxy.
+"""Sends one HTTP request to a server of the test environment, without a proxy.
 
 urllib would send even 127.0.0.1 to $http_proxy unless $no_proxy says otherwise.
 """

@@ -1,6 +1,6 @@
-"""Runs processes in a mount namespace in which /etc/ceph and mount.nfs belong to the rig.
+"""Runs processes in a mount namespace in which /etc/ceph and mount.nfs belong to the test environment.
 
-Cinder's RBD and NFS drivers take these two from fixed places. In here they are the rig's; outside
+Cinder's RBD and NFS drivers take these two from fixed places. In here they are the test environment's; outside
 of it the machine keeps its own, and the NFS mounts that Cinder makes are not seen either.
 """
 

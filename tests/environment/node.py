@@ -1,10 +1,10 @@
 """Starts a real node in the cluster of site A, so that Pods run there.
 
-An optional part: the tests that need it bring it up (`up(only=("node",))`), beside a rig that is up. The part
+An optional part: the tests that need it bring it up (`up(only=("node",))`), beside a test environment that is up. The part
 `devices` adds a node at site B.
 
-Pods reach the rig's servers on 127.0.0.1 (runc.py says how), and each has an address of its own there, so that two
-that listen on the same port do so side by side if they listen on `status.podIP`. The node pulls images from a
+Pods reach the test environment's servers on 127.0.0.1 (runc.py says how), and each has an address of its own there, so
+that two that listen on the same port do so side by side if they listen on `status.podIP`. The node pulls images from a
 registry on loopback. Services have no addresses that lead anywhere.
 
 The node is one service: `stop` and `kill` are a power cut, with every container, and `start` is a boot. For logs and

@@ -1,4 +1,4 @@
-"""One part of the rig: what `up` does to prepare and start it."""
+"""One part of the test environment: what `up` does to prepare and start it."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -31,14 +31,14 @@ def _no_environment(_test_env: RealEnvironment) -> Environment:
 
 @dataclass(frozen=True)
 class Part:
-    """One independent piece of the rig. Every function may be called again at any time.
+    """One independent piece of the test environment. Every function may be called again at any time.
 
     `up` calls, in this order:
-    - prepare(rig): downloads, builds. Begins at once, beside all other parts; needs nothing running
+    - prepare(test environment): downloads, builds. Begins at once, beside all other parts; needs nothing running
       and no apt package.
-    - before_start(rig): when every part in `needs` is up. Writes configuration, makes databases.
-    - start(rig): starts the services and waits until they are ready (default: all of them).
-    - after_start(rig): what needs running services: users, buckets.
+    - before_start(test environment): when every part in `needs` is up. Writes configuration, makes databases.
+    - start(test environment): starts the services and waits until they are ready (default: all of them).
+    - after_start(test environment): what needs running services: users, buckets.
     `services(rig)` is cheap and has no effects: `stop NAME` calls it too.
     `environment(rig)` gives what goes into .rig/env, called after everything is up.
     `announce(rig)` says what `up` would install or build, as lines for `preflight`; [] for nothing.

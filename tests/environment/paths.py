@@ -1,13 +1,13 @@
-"""The folders of the rig: its state inside the clone, and the cache outside of it."""
+"""The folders of the test environment: its state inside the clone, and the cache outside of it."""
 
 import os
 from pathlib import Path
 
 CLONE = Path(__file__).resolve().parents[2]
-STATE = (CLONE / ".rig").resolve()  # may be a link to the rig of another worktree
+STATE = (CLONE / ".rig").resolve()  # may be a link to the test environment of another worktree
 
-# A unix socket's address holds 107 characters. The longest one of the rig below the clone is
-# `.rig/ceph/run/client.rgw.a.asok`, and MariaDB and etcd want room of their own.
+# A unix socket's address holds 107 characters. The longest one of the test environment below the clone is
+# `.rig/ceph/run/client.rgw.a.asok`, and MariaDB and etcd want space of their own.
 LONGEST_CLONE_PATH_CHARS = 70
 
 

@@ -1,7 +1,7 @@
-"""Creates the certificate authorities and certificates of the rig.
+"""Creates the certificate authorities and certificates of the test environment.
 
 Promise: a folder made here is complete or absent, so a start that was killed makes it anew. EC keys,
-because a whole PKI then takes well under a second; ten years, because nobody renews a test rig.
+because a whole PKI then takes well under a second; ten years, because nobody renews a test test environment.
 """
 
 import shutil

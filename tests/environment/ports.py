@@ -1,4 +1,4 @@
-"""Chooses the ports of the rig, so that two clones on one machine use different ones."""
+"""Chooses the ports of the test environment, so that two clones on one machine use different ones."""
 
 import json
 import os
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.environment.processes import Process, command_line
 
-# Position in the block. Append, never reorder: a rig that is up keeps its block's numbers.
+# Position in the block. Append, never reorder: a test environment that is up keeps its block's numbers.
 NAMES = (
     "mariadb",
     "rabbitmq",
@@ -83,7 +83,7 @@ BLOCKS = 170
 
 
 class PortTaken(Exception):
-    """A port of the rig is held by a process that is not the rig's."""
+    """A port of the test environment is held by a process that is not the test environment's."""
 
 
 class Ports:
@@ -100,7 +100,7 @@ class Ports:
 
 
 def load(state: Path) -> Ports | None:
-    """The block this rig has chosen, None before its first `up`."""
+    """The block this test environment has chosen, None before its first `up`."""
     try:
         return Ports(json.loads((state / "ports.json").read_text())["first"])
     except FileNotFoundError:
@@ -108,7 +108,7 @@ def load(state: Path) -> Ports | None:
 
 
 def choose(state: Path) -> Ports:
-    """The block of this rig: the one chosen earlier, else a free one, which is then kept.
+    """The block of this test environment: the one chosen earlier, else a free one, which is then kept.
 
     The search starts at a place that follows from the clone's path, so that two clones that are
     both down do not choose the same block.

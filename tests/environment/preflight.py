@@ -31,7 +31,7 @@ Problem = tuple[str, str]
 def main(purpose: str) -> int:
     """Prints the plan; 0 when it can be carried out, 2 when not (with the way out of each).
 
-    For the demo, which then goes on without the rig, it prints only the reasons, in one line.
+    For the demo, which then goes on without the test environment, it prints only the reasons, in one line.
     """
     found = problems()
     if found and purpose == "demo":
@@ -59,7 +59,7 @@ def problems() -> list[Problem]:
         found = found or _python()
         # The rest is asked of modules that only a new enough Python can read.
         return found or _backends() or _names()
-    except OSError as error:  # no `unshare`, no /proc, or a rig of another user
+    except OSError as error:  # no `unshare`, no /proc, or a test environment of another user
         return [(f"the machine cannot be examined: {error}", "use a virtual machine or container with Debian 12")]
 
 
@@ -130,7 +130,7 @@ def _space() -> list[Problem]:
     if set(str(CLONE)) & set(" \t\n'\"\\%"):
         found.append((f"the path {CLONE} holds blanks or quotes", "clone to a path without them"))
     free_gib = shutil.disk_usage(CLONE).free / 1024**3
-    # A rig that has its things already needs no second time the room for them.
+    # A test environment that has its things already needs no second time the space for them.
     if free_gib < NEEDED_DISK_GIB and not STATE.exists():
         found.append(
             (
@@ -167,7 +167,7 @@ def _python() -> list[Problem]:
 
 
 def _names() -> list[Problem]:
-    """Ports of a rig that has chosen its own, held by somebody else while the rig is not up."""
+    """Ports of a test environment that has chosen its own, held by somebody else while the test environment is not up."""
     chosen = ports.load(STATE)
     if chosen is None:
         return []

@@ -1,4 +1,4 @@
-"""Finds the processes of this rig in /proc."""
+"""Finds the processes of this test environment in /proc."""
 
 import os
 import time

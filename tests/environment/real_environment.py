@@ -1,4 +1,4 @@
-"""The rig as one object, with its ports, services and sites. Tests and commands use it."""
+"""The test environment as one object, with its ports, services and sites. Tests and commands use it."""
 
 import json
 import os
@@ -22,11 +22,11 @@ DEFAULT_BACKENDS = {"a": "rbd", "b": "nfs"}
 
 
 class EnvironmentIsDown(Exception):
-    """There is no rig in this clone."""
+    """There is no test environment in this clone."""
 
 
 class RealEnvironment:
-    """The rig of one clone. `Rig.open()` for a rig that is up; `Rig.make()` begins one."""
+    """The test environment of one clone. `Rig.open()` for a test environment that is up; `Rig.make()` begins one."""
 
     def __init__(self, state: Path, chosen: ports.Ports, parts: Sequence[Part]) -> None:
         self.state = state
@@ -41,7 +41,7 @@ class RealEnvironment:
 
     @classmethod
     def open(cls, state: Path = STATE) -> RealEnvironment:
-        """The rig that an `up` has made or begun; EnvironmentIsDown when there is none."""
+        """The test environment that an `up` has made or begun; EnvironmentIsDown when there is none."""
         chosen = ports.load(state)
         if chosen is None:
             raise EnvironmentIsDown(f"no rig in {state}; make one: python3 -m tests.environment up")
@@ -49,7 +49,7 @@ class RealEnvironment:
 
     @classmethod
     def make(cls, state: Path = STATE) -> RealEnvironment:
-        """The rig of this clone, begun now if there is none: chooses ports and back ends."""
+        """The test environment of this clone, begun now if there is none: chooses ports and back ends."""
         return cls(state, ports.choose(state), _all_parts())
 
     @property
@@ -88,7 +88,7 @@ class RealEnvironment:
 
     @property
     def sites(self) -> list[OpenStackSite]:
-        """Those that every rig has."""
+        """Those that every test environment has."""
         return [self._sites[letter] for letter in SITES]
 
     @cached_property

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -IS
-"""Wraps runc, so that each container on the rig's node uses the network of the machine.
+"""Wraps runc, so that each container on the test environment's node uses the network of the machine.
 
-The rig's servers listen on loopback, and OpenStack's catalogue names them so. A Pod with `hostNetwork` would
+The test environment's servers listen on loopback, and OpenStack's catalogue names them so. A Pod with `hostNetwork` would
 reach them too, but Pod Security `restricted` refuses it. There is no kube-proxy: the containers' variables name
 the API server itself, not the Service in front of it. Two settings tell the operator about this network, so that the
 documented installation runs unchanged.

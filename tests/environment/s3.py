@@ -34,12 +34,12 @@ BUCKET_TIMEOUT_S = 240
 
 
 class StoreFailed(Exception):
-    """An S3 server of the rig refused what it must allow; the message ends with its words."""
+    """An S3 server of the test environment refused what it must allow; the message ends with its words."""
 
 
 @dataclass(frozen=True)
 class Store:
-    """One S3 server of the rig, as a client needs it: path style, and these keys may do all."""
+    """One S3 server of the test environment, as a client needs it: path style, and these keys may do all."""
 
     server: str
     endpoint: str

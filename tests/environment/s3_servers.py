@@ -18,7 +18,7 @@ MINIO_TLS = "minio-tls"
 SEAWEEDFS = "seaweedfs"
 
 ROOT_KEYS = Keys("rig-root", "rig-root-secret")
-# Ports that only this module uses lie at the end of the rig's block, which names fill from its
+# Ports that only this module uses lie at the end of the test environment's block, which names fill from its
 # beginning.
 MINIO_TLS_PORT_FROM_END = 1
 SEAWEEDFS_S3_GRPC_PORT_FROM_END = 2

@@ -1,4 +1,4 @@
-"""Starts, stops and kills the processes of the rig by name."""
+"""Starts, stops and kills the processes of the test environment by name."""
 
 import fcntl
 import os
@@ -23,7 +23,7 @@ WRITE_PID_THEN_EXEC = 'cat /proc/$$/stat >"$0.new" && mv "$0.new" "$0" && exec "
 class Service:
     """How one process is started, how it is known to be ready and how it is stopped.
 
-    `cwd` lies inside the rig's state folder: it is what tells our process from another one that
+    `cwd` lies inside the test environment's state folder: it is what tells our process from another one that
     got the same number later. `env` is added to the caller's environment. `ready` answers at once
     and does not raise.
     """
@@ -50,7 +50,7 @@ class UnknownService(Exception):
 
 
 class Supervisor:
-    """Starts, stops and kills the services of one rig, from any number of processes at a time."""
+    """Starts, stops and kills the services of one test environment, from any number of processes at a time."""
 
     def __init__(
         self, state: Path, services: Iterable[Service] = (), enter_namespace: Callable[[], list[str]] = list
@@ -139,7 +139,7 @@ class Supervisor:
         return sorted(path.name[:-4] for path in self._pid_folder.glob("*.pid"))
 
     def kill_recorded(self, name: str) -> None:
-        """Like kill, for a name that this version of the rig may not know any more."""
+        """Like kill, for a name that this version of the test environment may not know any more."""
         with self._one_at_a_time(name):
             self._end(name, signal.SIGKILL, 20)
 
@@ -235,7 +235,7 @@ class Supervisor:
         ]
 
     def _inside(self, pid: int) -> bool:
-        """Whether the process works inside this rig's state folder."""
+        """Whether the process works inside this test environment's state folder."""
         where = working_directory(pid)
         return where is not None and (where == self.state or self.state in where.parents)
 

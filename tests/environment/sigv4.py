@@ -1,7 +1,7 @@
 """Sends an S3 request signed with AWS Signature Version 4, with the standard library only.
 
-It does not use the operator's S3 client, because the rig must create its buckets on a machine without any packages, and
-because tests should not share the mistakes of the code that they test.
+It does not use the operator's S3 client, because the test environment must create its buckets on a machine without any
+packages, and because tests should not share the mistakes of the code that they test.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-"""`up`: starts every part of the rig, in parallel where possible."""
+"""`up`: starts every part of the test environment, in parallel where possible."""
 
 import fcntl
 import importlib.util
@@ -17,7 +17,7 @@ from tests.environment.real_environment import RealEnvironment
 
 # A cold machine under a load of 12 once compiled for 45 minutes, and who waits for its lock hears nothing.
 LIMIT_SECONDS = 45 * 60
-"""So long without any news, and the rig is given up."""
+"""So long without any news, and the test environment is given up."""
 # Groups of parts for `--only`.
 GROUPS = {
     "openstack": ("packages", "namespace", "openstack-packages", "databases", "ceph", "site-a", "site-b"),
@@ -36,7 +36,7 @@ class UpFailed(Exception):
 
 
 def parts() -> list[Part]:
-    """All parts of the rig, optional ones too, in the order in which they are named to a person."""
+    """All parts of the test environment, optional ones too, in the order in which they are named to a person."""
     from tests.environment import apt, csi, devices, helm, namespace, node
     from tests.environment.openstack import (
         barbican,
@@ -69,7 +69,7 @@ def parts() -> list[Part]:
 
 
 def up(only: Sequence[str] = ()) -> RealEnvironment:
-    """Brings the rig up, or what is missing of it; writes .rig/env."""
+    """Brings the test environment up, or what is missing of it; writes .rig/env."""
     with alone():
         test_env = RealEnvironment.make()
         wanted = chosen(test_env.parts, only)

@@ -146,7 +146,7 @@ def back_up(
 
 
 def recommit(store: MemoryStore, old: bytes, new: bytes, backup_id: BackupId = BACKUP) -> None:
-    """Change the manifest, and update the seal to match it."""
+    """Change the manifest, and update the commit record to match it."""
     key = layout.manifest(SITE, backup_id, VOLUME)
     before = object_digest(store.objects[key]).encode()
     store.rewrite(key, old, new)

@@ -1,7 +1,7 @@
 """Describes the content of a fake volume in words, and which image formats Cinder detects in it.
 
 `data` is ordinary data. `vmdk of 512 MiB: data` is a disk image that contains a disk of that size. What Cinder does
-with such a volume was measured on the rig (cinder 29, glance 33); see ADR 76.
+with such a volume was measured on the test environment (cinder 29, glance 33); see ADR 76.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""A fake of the cluster's storage: claim and PersistentVolume, and the CSI driver that attaches their volume."""
+"""A fake of the cluster's storage: PVC and PersistentVolume, and the CSI driver that attaches their volume."""
 
 from dataclasses import dataclass, field
 
@@ -67,7 +67,7 @@ class FakeDevices:
                 self.objects[kind] = True
 
     def attach(self, volume_id: str) -> None:
-        """A Pod has asked for the claim."""
+        """A Pod has asked for the PVC."""
         volume = self.cloud.volumes[volume_id]
         assert (self.volume_id, volume.project, [*self.objects.values()]) == (volume_id, self.project, [False, False])
         if not self.attach_problem:

@@ -47,7 +47,7 @@ class WatchedKube(FakeKube):
         super().__init__()
         self.changed = threading.Condition()
         self.changes: list[tuple[str, bytes]] = []
-        """Of each version: the collection and the event."""
+        """Of each version: the list's path and the event."""
         self.refused: dict[str, int] = {}
         """The HTTP status for each new request, by namespace. A watch that is open continues, as a real one does."""
         self.refused_plurals: dict[str, int] = {}
@@ -80,7 +80,7 @@ class WatchedKube(FakeKube):
 
 
 def _is_in(own: str, asked: str) -> bool:
-    """True if `asked` is the collection `own` of one namespace, or the same of all namespaces."""
+    """True if `asked` is the list's path `own` of one namespace, or the same of all namespaces."""
     plural = own.rpartition("/")[2]
     return asked in (own, f"{GROUP_VERSION_PATH}/{plural}", f"/api/v1/{plural}")
 

@@ -1,4 +1,4 @@
-"""A bank of many thousand backups that takes little memory: a manifest or a seal is made when it is asked for."""
+"""A bank of many thousand backups that takes little memory: a manifest or a commit record is made when it is asked for."""
 
 import hashlib
 import threading
@@ -34,8 +34,9 @@ def pvc_tags(number: int) -> dict[str, str]:
 
 
 class LargeBank(ObjectStore):
-    """`bank.store.interface.ObjectStore`, with pages as S3 has them. Volume N has the name vol-N and the claim shop/data-N, and
-    all are backed up once an hour. Each backup has a seal, a manifest and an index part, in two copies."""
+    """`bank.store.interface.ObjectStore`, with pages as S3 has them. Volume N has the name vol-N and the PVC
+    shop/data-N, and all are backed up once an hour. Each backup has a commit record, a manifest and an index part, in
+    two copies."""
 
     def __init__(self, backups: int, volumes: int) -> None:
         self.backups, self.volumes = backups, volumes

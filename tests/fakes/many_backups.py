@@ -29,7 +29,7 @@ def numbered(number: int, site: str = SITE, volume_id: VolumeId = VOLUME) -> Poi
 
 
 def commit_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
-    """Put manifest and seal of `key`; `about` replaces what its manifest says of the backup."""
+    """Put manifest and commit record of `key`; `about` replaces what its manifest says of the backup."""
     described = replace(
         describe(bytes(CHUNK)),
         backup_id=key.backup_id,
@@ -49,7 +49,7 @@ def commit_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
 
 
 def commit_record_body(store: ObjectStore, key: PointKey, body: bytes) -> None:
-    """Put `body` as the manifest of `key`, whatever it is, and a seal that names it."""
+    """Put `body` as the manifest of `key`, whatever it is, and a commit record that names it."""
     store.put(layout.manifest(*key), body)
     commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
     store.put(layout.commit_record(*key), commit_record.dump())

@@ -30,7 +30,7 @@ NAMESPACE = "shop"
 
 @dataclass
 class FakePvcs:
-    """Binds a claim to its volume `bind_seconds` after both exist. Deletes according to the reclaim policy."""
+    """Binds a PVC to its volume `bind_seconds` after both exist. Deletes according to the reclaim policy."""
 
     cloud: FakeCloud
     faults: Faults
@@ -42,28 +42,28 @@ class FakePvcs:
     volumes: dict[str, PersistentVolumeFacts] = field(default_factory=dict)
     made: list[NewPersistentVolume | NewPvc] = field(default_factory=list)
     strange_deletes: list[str] = field(default_factory=list)
-    """The names of deleted claims and volumes that no restore had created."""
+    """The names of deleted PVCs and volumes that no restore had created."""
     classes: dict[str, StorageClassFacts] | None = None
     """None: every class exists, without parameters."""
     nodes: dict[str, str] = field(default_factory=dict)
     """The zone of each node that has a name."""
     pods: dict[str, tuple[PodFacts, tuple[str, ...]]] = field(default_factory=dict)
-    """The scheduled Pods, each with its claims."""
+    """The scheduled Pods, each with its PVCs."""
     may_replace: bool = True
     checks: RollbackChecks = field(default_factory=lambda: RollbackChecks(is_guarded=True))
     backing_off: set[str] = field(default_factory=set)
-    """StatefulSets that have failed to create a Pod on a deleted claim, and do not try again by themselves."""
+    """StatefulSets that have failed to create a Pod on a deleted PVC, and do not try again by themselves."""
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
     def add_pvc(self, name: str, **changes: object) -> PvcFacts:
-        """Create a claim, as a user would."""
+        """Create a PVC, as a user would."""
         pvc = PvcFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
         self.pvcs[name] = replace(pvc, **changes)  # type: ignore[arg-type]
         return self.pvcs[name]
 
     def add_bound_pvc(self, name: str, volume_id: str, **changes: object) -> None:
-        """A claim with a volume as the driver makes it."""
+        """A PVC with a volume as the driver makes it."""
         volume_name = f"pvc-{name}"
         pvc = self.add_pvc(name, phase="Bound", volume_name=volume_name, **changes)
         self.volumes[volume_name] = PersistentVolumeFacts(
@@ -272,7 +272,7 @@ class FakePvcs:
             self.volumes[volume.name] = replace(volume, phase="Released")
 
     def fits(self, pvc: PvcFacts, volume: PersistentVolumeFacts) -> bool:
-        """What Kubernetes compares even for a volume that is reserved for the claim."""
+        """What Kubernetes compares even for a volume that is reserved for the PVC."""
         has_modes = set(pvc.access_modes) <= set(volume.access_modes) and pvc.volume_mode == volume.volume_mode
         return has_modes and pvc.requested_bytes <= volume.size_gib * GIB
 

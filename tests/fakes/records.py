@@ -1,4 +1,4 @@
-"""One custom resource in memory, with the status that a tick reads and writes."""
+"""One custom resource in memory, with the status that a reconciliation reads and writes."""
 
 from dataclasses import dataclass, field, replace
 from typing import Any

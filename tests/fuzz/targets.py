@@ -47,7 +47,7 @@ CHUNK_KEY = layout.chunk(SITE, BACKUP, 1, 0)
 MANIFEST_KEY = layout.manifest(SITE, BACKUP, VOLUME)
 
 _FIXED_BYTES = 2 << 20
-"""Room for what Python itself holds on to: buffers, caches, an error's text."""
+"""Space for what Python itself holds on to: buffers, caches, an error's text."""
 
 
 @dataclass(frozen=True)
@@ -190,7 +190,7 @@ def read_block_hashes(body: bytes) -> None:
 
 
 def read_wide_index(body: bytes) -> None:
-    """A collection reads entries in another way than a restore: it must keep all that the restore would read."""
+    """A garbage collection reads entries in another way than a restore: it must keep all that the restore would read."""
     count = max(1, len(body) // index.WIDE_ENTRY_BYTES)
     entries = list(index.read_part(body, Geometry(count * CHUNK, CHUNK, count, 64), 0, 3, "fuzz"))
     assert b"".join(index.pack_entry(each, index.WIDE_ENTRY_BYTES) for each in entries) == body

@@ -1,7 +1,7 @@
 """Records VolumeBackups and VolumeRestores in every phase, while they run on fakes.
 
-Every tick is recorded with the status that the operator would write. The expected health follows from the phase, or, if
-a person has to act, from the situation.
+Every reconciliation is recorded with the status that the operator would write. The expected health follows from the
+phase, or, if a person has to act, from the situation.
 """
 
 from collections.abc import Iterator
@@ -115,7 +115,7 @@ def _new(kind: str, **request: Any) -> Simulation:
 
 
 def _whole(simulation: Simulation, situation: str) -> Iterator[Recorded]:
-    """Every tick until nothing is left to do, but for those that told nothing new."""
+    """Every reconciliation until nothing is left to do, but for those that told nothing new."""
     run(simulation)
     kind, before = _kind(simulation), None
     for number, result in enumerate(simulation.results):

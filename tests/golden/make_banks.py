@@ -130,7 +130,7 @@ def history():
     story.back_up(2, "ab0d")
     story.replace_key(KEY)
     story.back_up(3, "ae0d")
-    # A session that a collection has ended, and one that its operator has discarded.
+    # A session that a garbage collection has ended, and one that its operator has discarded.
     story.die_before("PUT", "/manifest", story.write, 4, "ae0f")
     story.store.now += timedelta(days=2)
     assert collect(story.store, SITE, story.bank().keys).broken_sessions == 1
@@ -149,7 +149,7 @@ def history():
     # A complete deletion, and one that ends after its tombstone.
     story.delete(1)
     story.die_before("DELETE", "", story.delete, 2)
-    # A writer that has borrowed and a reader, both of which have died.
+    # A writer that has reused chunks, and a reader, both of which have died.
     story.die_before("PUT", "/manifest", story.write, 7, "ai0h")
     story.bank(OTHER_SITE).pin(SITE, numbered(3), READER)
     return story

@@ -1,4 +1,4 @@
-"""Installs deploy/ at site A of the rig, and gives tests the API with the rights of the operator."""
+"""Installs deploy/ at site A of the test environment, and gives tests the API with the permissions of the operator."""
 
 from collections.abc import Iterator
 

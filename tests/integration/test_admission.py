@@ -39,7 +39,7 @@ def annotated(annotations) -> Object:
 
 
 class Installed:
-    """An operator with all optional rights that serves `team`, and not `other`."""
+    """An operator with all optional permissions that serves `team`, and not `other`."""
 
     def __init__(self, site: RealSite) -> None:
         self.site, self.suffix = site, os.urandom(3).hex()

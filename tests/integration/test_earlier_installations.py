@@ -70,7 +70,7 @@ class UpgradedCluster:
         self.home.run("annotate", "crd", OURS, "meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-")
 
     def lacks(self, role: tuple[str, str], namespace: str) -> set[tuple[str, str]]:
-        """The rights of that role of today's manifest that the operator does not have in a namespace."""
+        """The permissions of that role of today's manifest that the operator does not have in a namespace."""
         return permissions(TODAY[role]["rules"]) - self.has(namespace)
 
     def has(self, namespace: str) -> set[tuple[str, str]]:

@@ -231,7 +231,7 @@ def finish_deletion(site: RealSite, crd: str) -> None:
 
 @pytest.mark.nightly
 def test_a_crd_that_goes_takes_no_data_along(stage: RealSites) -> None:
-    """At site b, as it takes all objects of the kind along; with the rights of an operator of single namespaces,
+    """At site b, as it takes all objects of the kind along; with the permissions of an operator of single namespaces,
     which cannot read CRDs."""
     site = stage.site("b")
     site.install()

@@ -1,6 +1,6 @@
 """Runs checks of a bank as Kubernetes Jobs, with a real operator, API server and S3 server.
 
-The rig has no kubelet, so a StandInNode runs the Pods as processes.
+The test environment has no kubelet, so a StandInNode runs the Pods as processes.
 """
 
 import json

@@ -1,4 +1,5 @@
-"""The result of `backup` has the lock of its seal: the real command and its job, with a MinIO of its own that locks."""
+"""The result of `backup` has the lock of its commit record: the real command and its job, with a MinIO of its own that
+locks."""
 
 import json
 from datetime import UTC, datetime, timedelta

@@ -1,4 +1,4 @@
-"""Runs the operator as a process with the rights of deploy/, on a real API server."""
+"""Runs the operator as a process with the permissions of deploy/, on a real API server."""
 
 import io
 import json
@@ -296,7 +296,7 @@ def crowd(site: RealSite, home: Namespace) -> Iterator[Namespace]:
 
 @pytest.mark.nightly
 def test_500_objects_at_start_stay_within_bounds(site: RealSite, crowd: Namespace) -> None:
-    """Finished objects cost a look at the list, and neither a tick nor a write of their own.
+    """Finished objects cost a look at the list, and neither a reconciliation nor a write of their own.
 
     One that has work to do comes last: what was queued before it has had its turn when it is done.
     """

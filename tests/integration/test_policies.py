@@ -1,4 +1,4 @@
-"""Tests policies on a real API server, with the rights of the operator. The cloud is in memory."""
+"""Tests policies on a real API server, with the permissions of the operator. The cloud is in memory."""
 
 import os
 from collections.abc import Iterator
@@ -67,7 +67,7 @@ class MinimalOperator:
         self.inventory, self.runs = context.inventory, PolicyReconciler(context)
 
     def settle(self, name: str = "nightly") -> Object:
-        """Tick, with what a watch would have told, until it rests; the policy then."""
+        """Reconciliation, with what a watch would have told, until it rests; the policy then."""
         for _ in range(30):
             raw = self.api.get(object_path(VOLUME_BACKUP_POLICY, self.namespace, name))
             assert raw is not None
@@ -264,7 +264,7 @@ def test_what_is_refused(namespace: Namespace, spec: Object, words: str) -> None
 
 
 def test_a_pvc_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Namespace) -> None:
-    """Whoever may make a claim may write any volume's name into it."""
+    """Whoever may make a PVC may write any volume's name into it."""
     handle = volume_id(2)
     name = f"{namespace.name}-pv"
     namespace.apply(

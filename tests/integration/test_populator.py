@@ -1,4 +1,4 @@
-"""An operator process fills claims that name a policy, with the rights of the chart and with those of earlier releases.
+"""An operator process fills PVCs that name a policy, with the permissions of the chart and with those of earlier releases.
 
 No cloud or bank is needed: each restore waits for its credentials.
 """
@@ -72,7 +72,7 @@ def told(home: Namespace, name: str, reason: str) -> None:
 
 
 def test_pvcs_are_watched(site: RealSite, home: Namespace, tmp_path: Path) -> None:
-    """Claims are listed only where there is a policy, so the first Events prove the watch."""
+    """PVCs are listed only where there is a policy, so the first Events prove the watch."""
     pvc(home, "early", {})
     with operator(site, home, tmp_path / "log", has_permissions=True):
         told(home, "early", "WaitingForPolicy")

@@ -46,7 +46,7 @@ def site(stage: RealSites) -> RealSite:
 
 @pytest.fixture
 def home(site: RealSite) -> Iterator[Namespace]:
-    """The operators are in the namespace that they serve, with the rights that deploy/ gives them there."""
+    """The operators are in the namespace that they serve, with the permissions that deploy/ gives them there."""
     found = site.namespace(f"replicas-{os.urandom(3).hex()}")
     found.create()
     text = (ROOT / "deploy/cinderbank.yaml").read_text()

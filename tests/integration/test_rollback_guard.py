@@ -1,4 +1,4 @@
-"""The admission policies that guard a PVC during a swap and a reservation, on a real API server without an operator.
+"""The admission policies that guard a PVC during a rollback and a reservation, on a real API server without an operator.
 
 Policy and CRD are copies in an API group of their own, so that the CRD can be deleted while other tests run.
 """

@@ -1,4 +1,4 @@
-"""Writes status, finalizers and Events with the operator's rights, on a real API server."""
+"""Writes status, finalizers and Events with the operator's permissions, on a real API server."""
 
 import contextlib
 import os

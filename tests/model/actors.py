@@ -84,7 +84,7 @@ def _store(
 
 
 def _reused(place: ModelLocation, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
-    """W2: what a base lends. Its block hashes are added to `hints`, whether they exist or not."""
+    """W2: what a base offers for reuse. Its block hashes are added to `hints`, whether they exist or not."""
     store = place.store
     manifest = yield from backup_manifest(place, base)
     if manifest is None:
@@ -100,7 +100,7 @@ def _reused(place: ModelLocation, base: int, hints: set[Key]) -> Generator[Reque
 
 
 def backup_manifest(place: ModelLocation, session: int) -> Generator[Request, None, Manifest | None]:
-    """None unless it is a backup: no roll calls it over, it is sealed, and has no tomb."""
+    """None unless it is a backup: no deletion record calls it over, it is committed, and has no tombstone."""
     store, rules = place.store, place.protocol
     if rules.base_must_not_be_called_over:
         known = yield from deletion_records.read_all(place, volume_of(session))

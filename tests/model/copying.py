@@ -46,7 +46,7 @@ def _copy_once(source: ModelLocation, target: ModelLocation, *, overwrites: bool
 
 
 def repairer(place: ModelLocation) -> Actor:
-    """`bank repair`: a whole manifest without an OK seal gets one."""
+    """`bank repair`: a whole manifest without an OK commit record gets one."""
     store = place.store
     for session in sorted({k.session for k in store.objects if k.kind.startswith("manifest")}):
         yield Request("GET", "seal", session)

@@ -38,7 +38,7 @@ def delete_all(place: ModelLocation, sessions: list[int], rows: int = 3) -> Acto
 
 
 def _put_tombstone(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
-    """False if the session has a tomb and a roll already."""
+    """False if the session has a tombstone and a deletion record already."""
     store, volume = place.store, volume_of(session)
     yield Request("GET", "tomb", session)
     if store.get("tomb", session) in (None, Tombstone.NEVER_REUSED):
@@ -68,7 +68,7 @@ def _end(place: ModelLocation, sessions: list[int]) -> Actor:
 
 
 def _note_families(place: ModelLocation, sessions: set[int], rows: int) -> Generator[Request, None, bool]:
-    """As `_note`, with one roll for each family."""
+    """As `_note`, with one deletion record for each family."""
     store = place.store
     found = yield from deletion_records.make_for_families(place, sessions, rows)
     if found is None:
@@ -104,7 +104,7 @@ def _note(place: ModelLocation, session: int, rows: int) -> Generator[Request, N
 
 
 def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
-    """An operator ends a session of its own. What never lent anything goes at once."""
+    """An operator ends a session of its own. What was never reused goes at once."""
     store, rules = place.store, place.protocol
     yield Request("LIST", "chunk", session)
     chunks = store.chunks_of(session)
@@ -134,7 +134,7 @@ def discard(place: ModelLocation, session: int, rows: int = 3) -> Actor:
 
 
 def _may_be_reused(place: ModelLocation, session: int) -> Generator[Request, None, bool]:
-    """By what is there: a seal, a manifest, or a roll that calls it over."""
+    """By what is there: a commit record, a manifest, or a deletion record that calls it over."""
     store, rules = place.store, place.protocol
     if rules.discard_looks_for_a_commit_record:
         yield Request("GET", "seal", session)

@@ -1,4 +1,4 @@
-"""The rolls of the model: the sessions that may still need chunks of deleted backups."""
+"""The deletion records of the model: the sessions that may still need chunks of deleted backups."""
 
 from collections.abc import Generator, Set
 
@@ -24,8 +24,8 @@ def read_at(place: ModelLocation, volumes: Set[int]) -> Generator[Request, None,
 
 
 def make_for_families(place: ModelLocation, deleted: Set[int], rows: int):
-    """D2 as F4 has it, with shared listings. Returns name, roll and older rolls for each family, all their volumes, and
-    the tombs that they know. None: begin again."""
+    """D2 as F4 has it, with shared listings. Returns name, deletion record and older deletion records for each family,
+    all their volumes, and the tombstones that they know. None: begin again."""
     rules, store = place.protocol, place.store
     families = []
 
@@ -59,7 +59,7 @@ def make_for_families(place: ModelLocation, deleted: Set[int], rows: int):
 def make(
     place: ModelLocation, volume: int, deleted: Set[int], rows: int = 3
 ) -> Generator[Request, None, tuple[DeletionRecord, list[Key], set[int]] | None]:
-    """The roll, the older ones that it takes the place of, the tombs that it knows. None: begin again."""
+    """The deletion record, the older ones that it takes the place of, the tombstones that it knows. None: begin again."""
     rules, store = place.protocol, place.store
     older = yield from read_all(place, volume)
     tombstones = set(deleted)

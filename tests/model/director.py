@@ -48,7 +48,7 @@ class DirectedModel:
         return Player(actor, self.place.check)
 
     def writer(self, session: int, *bases: int, attempt: int = 1) -> Player:
-        """It borrows all that a base lends when that is little."""
+        """It reuses all that a base offers for reuse when that is little."""
         self.place.own.add(session)
         return self.play(writer(self.place, session, bases, attempt))
 
@@ -81,7 +81,7 @@ class DirectedModel:
     def delete(self, session: int) -> None:
         self.deletion(session).finish()
         if not self.place.protocol.deletion_frees_nothing:
-            # D4 follows the rules of a collection that trusts its listings.
+            # D4 follows the rules of a garbage collection that trusts its listings.
             self.play(Gc(self.place).free(volume_of(session))).finish()
 
     def discard(self, session: int) -> None:
@@ -91,7 +91,7 @@ class DirectedModel:
         self.gc(breaks_percent).finish()
 
     def half_copy(self, *sessions: int) -> DirectedModel:
-        """Another place, to which only the objects of these sessions have been copied, with rolls and links."""
+        """Another place, to which only the objects of these sessions have been copied, with deletion records and links."""
         copy = DirectedModel(self.place.protocol, has_families=self.place.has_families)
         copy.place.original = self.place
         for key, value in self.place.store.objects.items():

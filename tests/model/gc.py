@@ -27,7 +27,8 @@ MONTH_DAYS = 30
 
 @dataclass
 class Found:
-    """What is known of a family. Links and rolls are read first, then manifests and tombs are listed, then intents."""
+    """What is known of a family. Links and deletion records are read first, then manifests and tombstones are listed,
+    then intents."""
 
     deletion_records: dict[Key, DeletionRecord]
     family: set[int] = field(default_factory=set)
@@ -88,7 +89,7 @@ class Gc:
                 self.store.answered(lambda key=key: self.store.delete(key))  # type: ignore[misc]
 
     def _void(self, session: int) -> Generator[Request, None, bool]:
-        """True when the session is over: by a VOID seal, or because it was sealed or deleted."""
+        """True when the session is over: by a VOID commit record, or because it was committed or deleted."""
         commit_record = Key("seal", session)
         yield Request("GET", "tomb", session)
         if self.store.get("tomb", session):
@@ -175,7 +176,7 @@ class Gc:
         return found
 
     def _accounted(self, deletion_record: DeletionRecord, found: Found) -> Generator[Request, None, bool]:
-        """Whether every member of the roll says what it needs."""
+        """Whether every member of the deletion record says what it needs."""
         rules, store = self.rules, self.store
         for member in sorted(deletion_record.live - found.live.keys()) if rules.members_are_asked else ():
             tombstone = found.tombstones.get(member)
@@ -229,7 +230,7 @@ class Gc:
         return found.tombstones.get(session) is Tombstone.NEVER_REUSED
 
     def _repeat_deletions(self, volume: int) -> Actor:
-        """Those that ended before their roll was there."""
+        """Those that ended before their deletion record was there."""
         store = self.store
         for key in (yield from store.listed("tomb", self._rows)):
             if volume_of(key.session) != volume or store.objects.get(key) is not Tombstone.BEGUN:
@@ -250,7 +251,7 @@ class Gc:
                 self.store.answered(lambda chunk=chunk: self.place.free(chunk))  # type: ignore[misc]
 
     def _bury(self, session: int, *, renews_tombstone: bool = True) -> Actor:
-        """The tomb again, so that it is as young as the end of the data."""
+        """The tombstone again, so that it is as young as the end of the data."""
         if not self.store.manifest(session) and not is_ok(self.store.get("seal", session)):
             return
         if renews_tombstone:
@@ -281,7 +282,7 @@ class Gc:
                 yield from self._sweep(session, names)
 
     def _shorten(self, found: Found, over: set[int]) -> Actor:
-        """Rolls that call nobody over any more who has chunks."""
+        """Deletion records that call nobody over any more who has chunks."""
         for key, deletion_record in found.deletion_records.items():
             left = frozenset(each for each in deletion_record.over if self.store.chunks_of(each))
             if not left:
@@ -320,7 +321,7 @@ class Gc:
         called = {each for deletion_record in found.deletion_records.values() for each in deletion_record.over}
         reused = {chunk for chunk in manifest.names if chunk.session != session}
         if any(c.session in found.tombstones and c.session not in called for c in reused):
-            return False  # Its roll is being made, and may have missed this session.
+            return False  # Its deletion record is being made, and may have missed this session.
         for deletion_record in found.deletion_records.values():
             asked = {chunk for chunk in reused if chunk.session in deletion_record.over}
             if asked:

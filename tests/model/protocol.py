@@ -11,11 +11,11 @@ class Protocol:
     base_must_have_no_tombstone: bool = True
     """W2."""
     base_must_not_be_called_over: bool = True
-    """W2: by a roll. Its tomb may be lost, or not copied yet."""
+    """W2: by a deletion record. Its tombstone may be lost, or not copied yet."""
     tombstone_is_looked_for_after_the_bases_commit_record: bool = True
-    """W2: so who puts a tomb, and finds no seal after it, knows that nobody has borrowed."""
+    """W2: so who puts a tombstone, and finds no commit record after it, knows that nobody has reused its chunks."""
     every_object_of_a_chunk_is_listed: bool = True
-    """W3: its packs too, before it is borrowed or patched."""
+    """W3: its packs too, before it is reused or patched."""
     own_chunks_are_listed_before_the_manifest: bool = True
     """W4."""
     intent_must_be_there_before_the_commit_record: bool = True
@@ -23,21 +23,22 @@ class Protocol:
     intent_must_be_the_same_before_the_commit_record: bool = True
     """W5: the intent that is there has the id that the manifest names."""
     tombstone_is_looked_for_before_the_commit_record: bool = True
-    """W5, when the manifest is there: a discard puts its tomb and then looks for a manifest, so one of the two
-    sees the other, and a session that never lent anything never gets a seal."""
+    """W5, when the manifest is there: a discard puts its tombstone and then looks for a manifest, so one of the two
+    sees the other, and a session that was never reused never gets a commit record."""
     commit_record_is_read_back: bool = True
     """W6."""
     tombstone_is_looked_for_after_the_commit_record: bool = True
     """W6."""
     # Deleters.
     deleted_backup_loses_its_commit_record: bool = True
-    """D1: so it lends nothing when its tomb is lost."""
+    """D1: so it is not reused when its tombstone is lost."""
     discard_looks_for_a_commit_record: bool = True
-    """Another process may have sealed the session, and somebody may have borrowed from it."""
+    """Another process may have committed the session, and somebody may have reused chunks of it."""
     discard_lists_chunks_first: bool = True
-    """Before it looks at the tomb: this stays as long as one of them is there, and the session is not sealed."""
+    """Before it looks at the tombstone: this stays as long as one of them is there, and the session is not committed."""
     discard_asks_who_was_deleted: bool = True
-    """Its tomb and the rolls: a deleted backup has no seal either, and others may need its chunks."""
+    """Its tombstone and the deletion records: a deleted backup has no commit record either, and others may need its
+    chunks."""
     tombstones_are_listed_first: bool = True
     """D2: before the intents."""
     intents_are_read_before_manifests: bool = True
@@ -55,35 +56,36 @@ class Protocol:
     members_are_asked: bool = True
     """Off: the manifests that are there decide alone."""
     missing_member_keeps: bool = True
-    """A member of a roll of whom nothing is there."""
+    """A member of a deletion record of whom nothing is there."""
     deleted_member_keeps: bool = True
-    """A member of a roll that has a tomb."""
+    """A member of a deletion record that has a tombstone."""
     unlent_member_needs_nothing: bool = True
-    """A member that was discarded, and never lent anything."""
+    """A member that was discarded, and was never reused."""
     discarded_session_has_no_manifest: bool = True
-    """With one, it needs a roll: if its tomb is lost, a repair could make it a backup."""
+    """With one, it needs a deletion record: if its tombstone is lost, a repair could make it a backup."""
     open_members_need_what_their_bases_name: bool = True
     other_manifests_are_live: bool = True
-    """Also of those that no roll names."""
+    """Also of those that no deletion record names."""
     existing_backups_are_live: bool = True
-    """Also one that a roll calls over: it was brought back, without its tomb. It joins `live`, and stays in `over`."""
+    """Also one that a deletion record calls over: it was brought back, without its tombstone. It joins `live`, and
+    stays in `over`."""
     pins_keep_deleted_backups: bool = True
     uncommitted_manifests_are_live: bool = True
     interrupted_deletion_waits: bool = True
-    """A collection repeats a deletion only when its tomb is 30 days old: a copied one is young."""
+    """A garbage collection repeats a deletion only when its tombstone is 30 days old: a copied one is young."""
     old_gc_ends: bool = True
-    """It frees nothing that it lists weeks after it began: a tomb may be gone, and its session be a backup again."""
+    """It frees nothing that it lists weeks after it began: a tombstone may be gone, and its session be a backup again."""
     void_waits: bool = True
     """What a voided session has stored stays for 30 days."""
     unused_attempts_wait: bool = True
-    """What a manifest does not name stays until its seal is 30 days old: in a bank that is brought back, it may be the
-    manifest of another attempt."""
+    """What a manifest does not name stays until its commit record is 30 days old: in a bank that is brought back, it
+    may be the manifest of another attempt."""
     void_is_create_only: bool = True
     manifest_forbids_void: bool = True
     """A dead writer that has a manifest is not voided."""
     tombstones_stay_while_deletion_records_name_them: bool = True
     repair_asks_the_deletion_records: bool = True
-    """Only what no collection would free is sealed."""
+    """Only what no garbage collection would free is committed."""
     # Where listings can be stale.
     deletion_frees_nothing: bool = True
     """S1."""
@@ -92,15 +94,15 @@ class Protocol:
     intents_stay_until_settled: bool = True
     """S2: until the manifest is settled."""
     intents_lead_to_manifests: bool = True
-    """S2: a collection reads the manifest of each session with an intent."""
+    """S2: a garbage collection reads the manifest of each session with an intent."""
     running_backups_are_asked: bool = True
-    """S2: as if they were members of a roll."""
+    """S2: as if they were members of a deletion record."""
     deletions_must_settle: bool = True
     """S3: until then, the backup's own chunks stay."""
     recent_deletions_are_pinned: bool = True
-    """S3: so do the chunks that it has borrowed."""
+    """S3: so do the chunks that it has reused."""
     unlisted_tombstone_is_recent: bool = True
-    """S3: also if a roll calls the backup over."""
+    """S3: also if a deletion record calls the backup over."""
     unreadable_recent_deletion_keeps: bool = True
     """S3."""
     settled_tombstones_are_read: bool = True
@@ -113,7 +115,7 @@ class Protocol:
     batch_puts_all_tombstones_first: bool = True
     """D1 ends for every backup of a batch before D2 begins."""
     bases_are_linked: bool = True
-    """F2 and F3: a base of another volume is linked before the intent, and lends nothing without its link."""
+    """F2 and F3: a base of another volume is linked before the intent, and is not reused without its link."""
     deletion_records_cover_the_family: bool = True
     """F4."""
     links_are_read_after_the_tombstones: bool = True
@@ -125,7 +127,7 @@ class Protocol:
     comparison_lists_tombstones_again: bool = True
     """F5: it is repeated if a backup was deleted before its manifest was read."""
     discard_asks_the_whole_site: bool = True
-    """The roll that names a deleted backup may be beyond a lost link."""
+    """The deletion record that names a deleted backup may be beyond a lost link."""
     comparison_reads_recent_deletions: bool = True
     """F5, where listings can be stale."""
     comparison_follows_intents: bool = True

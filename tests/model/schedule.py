@@ -19,7 +19,7 @@ PACES = (1.0, 1.0, 0.3, 0.05)
 LONGEST_COPY_DAYS = 25
 KINDS = (*["writer"] * 3, "again", "delete", "discard", "collect", "collect", "reader", "repair")
 LOST_KINDS = ("intent", "tomb", "chunk")
-"""What lies once. Manifests, seals and rolls lie twice."""
+"""What lies once. Manifests, commit records and deletion records lie twice."""
 
 
 @dataclass
@@ -237,7 +237,7 @@ class Schedule:
         store = place.store
         members = {m for k in store.objects if k.kind.startswith("roll") for m in store.objects[k].live}
         for session in sorted(members | set(place.started)):
-            # Operators end what they began; people delete what a collection says is lost.
+            # Operators end what they began; people delete what a garbage collection says is lost.
             is_backup = session in place.completed and session not in place.deleted
             if not is_backup and (session in members or store.chunks_of(session) or store.manifest(session)):
                 self._finish(delete(place, session))
@@ -266,7 +266,7 @@ class StaleSchedule(Schedule):
         self.home.store = ReplicatedStore(self._chance)
 
     def _begin(self, place: ModelLocation) -> None:
-        """The state of the replicas changes often. Most actors end at once, so that a week has room for several."""
+        """The state of the replicas changes often. Most actors end at once, so that a week has space for several."""
         levels = self._chance.choice(((0,), (100,), (0, 50, 100, 100)))
         place.store.late_percents = tuple(self._chance.choice(levels) for _ in range(REPLICAS))
         running = len(self._processes)

@@ -83,7 +83,7 @@ class SettlingGc(Gc):
         return found
 
     def _note_tombstone(self, key, found):
-        """S4: a tomb that seems to be settled is read."""
+        """S4: a tombstone that seems to be settled is read."""
         put_on = self.store.listed_day(key)
         if put_on is None:
             return

@@ -63,7 +63,7 @@ class Manifest:
     places: tuple[tuple[Key, ...], ...] = ()
     """For each chunk of the volume: its full object, then its packs. A pack can be in several places."""
     hints: frozenset[Key] = frozenset()
-    """Block hashes: a collection keeps them, and nobody needs them."""
+    """Block hashes: a garbage collection keeps them, and nobody needs them."""
 
 
 @dataclass(frozen=True)
@@ -119,7 +119,7 @@ class ModelStore:
         return self.objects.get(Key(kind, session))
 
     def manifest(self, session: int) -> Manifest | None:
-        """It lies twice, once with the attempt in its key: a seal finds its own."""
+        """It lies twice, once with the attempt in its key: a commit record finds its own."""
         manifest = self.objects.get(manifest_key(session))
         commit_record = self.objects.get(Key("seal", session))
         return commit_record.manifest if manifest is not None and isinstance(commit_record, Commit) else manifest

@@ -1,1 +1,1 @@
-"""Measurements with very many objects, each a program that needs the rig."""
+"""Measurements with very many objects, each a program that needs the test environment."""

@@ -1,6 +1,6 @@
-"""Counts the requests and round trips of a bank's operations after many nights, on a store in memory.
+"""Counts the requests and round trips of a bank's operations after many days, on a store in memory.
 
-    python -m tests.scale.aged_bank [VOLUMES NIGHTS KEPT]
+    python -m tests.scale.aged_bank [VOLUMES DAYS KEPT]
 
 Prints the table of docs/sizing.md, or one row of it. KEPT 0 deletes no backup.
 """
@@ -28,8 +28,8 @@ COLLECT_DAYS = 7
 
 
 class AgedBank:
-    """Each night rewrites one chunk of each volume, another one each time: so the last backup borrows from all nights,
-    and no deleted one is forgotten. The last chunk changes every night. A collection runs once a week."""
+    """Each day rewrites one chunk of each volume, another one each time: so the last backup reuses chunks of all days,
+    and no deleted one is forgotten. The last chunk changes every night. A garbage collection runs once a week."""
 
     def __init__(self, volumes: int, days: int, kept: int = 0) -> None:
         self.store = FarStore()

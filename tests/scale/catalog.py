@@ -1,7 +1,7 @@
 """Measures the catalogue of a bank with very many backups: `python -m tests.scale.catalog`.
 
-It writes backups (manifest and seal) into MinIO, and runs the catalogue in this process, with the real S3 client and
-the real API server. It prints requests, seconds and memory for ADR 33, and deletes everything
+It writes backups (manifest and commit record) into MinIO, and runs the catalogue in this process, with the real S3
+client and the real API server. It prints requests, seconds and memory for ADR 33, and deletes everything
 that it created.
 """
 
@@ -95,7 +95,7 @@ class Run:
         self.status = BackupBankStatus.read(status, "status")
 
     def sync(self) -> int:
-        """Slices until it is whole; how many."""
+        """Slices until it is complete; how many."""
         for slices in range(1, 10_000):
             self.catalog.sync(self.key, self.raw, self.spec, self.status)
             told = self.status.catalog

@@ -12,7 +12,7 @@ from tests.independent_reader.read_bank import Bank
 from tests.soak.ledger import Ledger, State
 
 KEPT = re.compile("(second/)?bank[.]json|sites/[^/]+/(second/)?(tombs|writers|seals|rolls)/.*")
-"""What needs no backup that names it; which seals there are is compared by itself."""
+"""What needs no backup that names it; which commit records there are is compared by itself."""
 
 
 class Reader(Bank):
@@ -71,11 +71,12 @@ def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> 
 
 def audit_trace(gate: Gate, site: str, other: str, ledger: Ledger) -> int:
     """All that `site` (a letter) did to the other's part of the bank was to free what the other's user had
-    deleted before: it deleted such objects, and put such tombs and rolls again. Returns how many objects it deleted.
+    deleted before: it deleted such objects, and put such tombstones and deletion records again. Returns how many
+    objects it deleted.
 
-    A tomb is put again with its own bytes when the last of its data goes: its 30 days begin then.
+    A tombstone is put again with its own bytes when the last of its data goes: its 30 days begin then.
 
-    It may also put second copies. A collection restores those that it finds missing, and one that the other site is
+    It may also put second copies. A garbage collection restores those that it finds missing, and one that the other site is
     about to write looks missing too. `audit_bank` checks that all copies are equal.
     """
     part = f"/sites/site-{other}/"

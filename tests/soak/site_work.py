@@ -119,7 +119,7 @@ class SiteWork:
             self._stop.wait(COLLECT_SECONDS)
 
     def collect(self) -> dict[str, Any]:
-        """A collection from a shell, beside those of the operators; its report."""
+        """A garbage collection from a shell, beside those of the operators; its report."""
         report = self._shell.collect()
         if report.get("refusedDeletes"):
             assert self.letter == "b" and "/site-a/" in report["refusedExample"], report

@@ -1,7 +1,7 @@
 """Starts the soak test: the operators of two sites work in one bank.
 
-Site a has all rights in the bucket, so that its collections may delete what site b has given up. Site b has the S3 keys
-that docs/security.md recommends, so that the store refuses changes to data of site a.
+Site a has all permissions in the bucket, so that its collections may delete what site b has given up. Site b has the S3
+keys that docs/security.md recommends, so that the store refuses changes to data of site a.
 """
 
 import random
@@ -32,7 +32,7 @@ SAY_SECONDS = 60.0
 
 
 def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
-    """The rights of docs/security.md, "Harden an installation", in AWS's words."""
+    """The permissions of docs/security.md, "Harden an installation", in AWS's words."""
     objects = f"arn:aws:s3:::{bucket}/{prefix}"
     rows: list[tuple[list[str], list[str]]] = [
         (["s3:ListBucket"], [f"arn:aws:s3:::{bucket}"]),

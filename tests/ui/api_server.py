@@ -15,7 +15,7 @@ ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 @contextmanager
 def api_server(folder: Path, tree: Path = CLONE) -> Iterator[RealEnvironment]:
-    """Cluster a of a rig of its own, with the kinds and roles of this source tree."""
+    """Cluster a of a test environment of its own, with the kinds and roles of this source tree."""
     test_env = RealEnvironment.make(folder)
     kubernetes.before_start(test_env)
     try:

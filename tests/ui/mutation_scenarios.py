@@ -1,4 +1,5 @@
-"""The deeds of the page with the real operator, on the fakes of tests/simulation: `python -m tests.ui.mutation_scenarios`.
+"""The mutations of the page with the real operator, on the fakes of tests/simulation: `python -m
+tests.ui.mutation_scenarios`.
 
 The scenes follow each other on one site. The last line has the result of each as JSON.
 """
@@ -39,7 +40,7 @@ def scene(function):
 
 
 class Page:
-    """The claims had the data `first` and `second` in two runs of their policy, and have `live` now."""
+    """The PVCs had the data `first` and `second` in two runs of their policy, and have `live` now."""
 
     def __init__(self, folder):
         self.site = SimulatedSite(clock, random.Random(1), folder)
@@ -81,7 +82,7 @@ class Page:
         return self.mutations.propose(self.mutations.offer(request)["values"] | request)
 
     def do(self, mutation, right, **request):
-        """Takes the deed through each guard. The answer to its first write is lost. Returns the plan and the result."""
+        """Takes the mutation through each guard. The answer to its first write is lost. Returns the plan and the result."""
         before, self.lacks = self.specs(), right
         whole = request | {"deed": mutation, "namespace": "team"}
         assert f"You may not {right} " in self.mutations.offer(whole)["refusal"]

@@ -30,7 +30,7 @@ NOT_OBSERVERS = {
     "KubeSecrets",  # drops a Secret when no object waits for it
     "WorkQueue",  # drops a key after its last reconciliation
 }
-"""The classes that have a collection or a method `forget`, but need no call of it."""
+"""The classes that have a container or a method `forget`, but need no call of it."""
 
 CLOUD = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "here"}}
 BANK = {"bankRef": {"name": "main"}}

@@ -1,4 +1,4 @@
-"""One backup from the watch event to the seal, without a rig.
+"""One backup from the watch event to the commit record, without a test environment.
 
 The operator and its transfer are the real ones; Keystone, Cinder, Glance, S3 and the API server are stand-ins.
 """

@@ -71,7 +71,7 @@ def _uses_extra(item: pytest.Item) -> bool:
 
 
 def env_variables() -> dict[str, str]:
-    """What the rig tells of itself; without one the test is skipped, or fails where none may be."""
+    """What the test environment tells of itself; without one the test is skipped, or fails where none may be."""
     if not ENV_FILE.exists():
         missing("no rig is up: python3 -m tests.environment up")
     rows = (line.partition("=") for line in ENV_FILE.read_text().splitlines() if "=" in line)
@@ -97,7 +97,7 @@ def _ready(server: str) -> env_s3.Store | str:
 
 @pytest.fixture(params=variants(SERVERS, in_ci=[MAIN_SERVER]))
 def s3_server(request: pytest.FixtureRequest) -> env_s3.Store:
-    """Each S3 server of the rig; a module that needs one only says which by a fixture of its own."""
+    """Each S3 server of the test environment; a module that needs one only says which by a fixture of its own."""
     return ready(request.param)
 
 

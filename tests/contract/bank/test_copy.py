@@ -94,7 +94,7 @@ def test_a_copy_and_the_next_one_are_intact_without_the_first_bank(
     second = done[OTHER_BACKUP]
     assert isinstance(second, TransferSucceeded)
     assert second.progress.bytes_processed == len(CONTENT)
-    # The tests' own backups borrow nothing, so all but the changed chunk is the first copy's.
+    # The tests' own backups reuse nothing, so all but the changed chunk is the first copy's.
     data = sum(1 for at in range(0, len(CHANGED), CHUNK) if any(CHANGED[at : at + CHUNK]))
     assert second.progress.bytes_reused == (data - 2) * CHUNK + 1000
     near.store.delete_many([row.key for row in near.store.list_keys("")])

@@ -1,4 +1,4 @@
-"""Tests versions, locks and the printed rights on real stores. The first tests also hold for the store in memory."""
+"""Tests versions, locks and the printed permissions on real stores. The first tests also hold for the store in memory."""
 
 import json
 import time

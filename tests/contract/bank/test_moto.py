@@ -1,4 +1,5 @@
-"""Runs the contract of an object store on moto, an independent implementation of S3 and STS. It needs no rig."""
+"""Runs the contract of an object store on moto, an independent implementation of S3 and STS. It needs no test
+environment."""
 
 import uuid
 from contextlib import closing

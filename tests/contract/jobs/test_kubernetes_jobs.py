@@ -70,7 +70,7 @@ def api(site: RealSite) -> Iterator[KubeApi]:
 
 @pytest.fixture(scope="module")
 def node(site: RealSite, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
-    """In a namespace of its own, with the rights and the PodTemplate of deploy/."""
+    """In a namespace of its own, with the permissions and the PodTemplate of deploy/."""
     name = f"jobs-{os.getpid()}"
     namespace = site.namespace(name)
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}

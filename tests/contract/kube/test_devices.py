@@ -64,7 +64,7 @@ def real(monkeypatch):
 
     @contextmanager
     def by_finalizer(name):
-        """For a rig without the driver."""
+        """For a test environment without the driver."""
         home.run("patch", "pv", name, "--patch", json.dumps({"metadata": {"finalizers": [FINALIZER]}}))
         try:
             yield

@@ -34,7 +34,7 @@ VOLUME_ID = VolumeId("0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01")
 
 
 class PvcNamespace:
-    """One namespace's claims; `wait` lets its time go by."""
+    """One namespace's PVCs; `wait` lets its time go by."""
 
     def __init__(self, pvcs: Pvcs, namespace: str, clock: FakeClock | None) -> None:
         self.pvcs, self.namespace, self._clock = pvcs, namespace, clock

@@ -1,4 +1,4 @@
-"""The clouds that these tests run against: the fakes, and a project in a real cloud of the rig."""
+"""The clouds that these tests run against: the fakes, and a project in a real cloud of the test environment."""
 
 import os
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def clouds_of_the_test_env() -> Path:
-    """The rig's clouds.yaml; the test is skipped, with the way out, when no rig is up."""
+    """The test environment's clouds.yaml; the test is skipped, with the way out, when no test environment is up."""
     named = os.environ.get("OS_CLIENT_CONFIG_FILE")
     path = Path(named) if named else ROOT / ".rig" / "clouds.yaml"
     if not path.exists():

@@ -76,7 +76,7 @@ def connected(clouds_yaml: Path, cloud: str) -> Connection:
 
 
 class RealSite:
-    """A project of the rig. close() deletes whatever carries this run in its name, whoever made it."""
+    """A project of the test environment. close() deletes whatever carries this run in its name, whoever made it."""
 
     def __init__(self, clouds_yaml: Path, cloud: str, export: Path | None = None) -> None:
         """`export` is the folder of an nfs site's volumes."""

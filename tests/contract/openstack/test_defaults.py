@@ -1,4 +1,4 @@
-"""The rig's clouds are no kinder than one that was installed with upstream's settings."""
+"""The test environment's clouds are no kinder than one that was installed with upstream's settings."""
 
 from contextlib import closing
 

@@ -16,7 +16,7 @@ from tests.contract.openstack.site import RealSite, connected
 
 
 def changed(clouds_yaml: Path, tmp_path: Path, **changes: Any) -> Path:
-    """A copy of the rig's file in which cloud `a` has other values."""
+    """A copy of the test environment's file in which cloud `a` has other values."""
     clouds = json.loads(clouds_yaml.read_text())["clouds"]
     cloud = clouds["a"] | {key: value for key, value in changes.items() if key != "auth"}
     cloud["auth"] = cloud["auth"] | changes.get("auth", {})

@@ -51,7 +51,7 @@ def content_of(chance: random.Random) -> bytes:
 
 
 def changed_a_little(chance: random.Random) -> bytes:
-    """What follows eight nights of patches: most chunks are the same or differ in a block, some are new or holes."""
+    """What follows eight days of patches: most chunks are the same or differ in a block, some are new or holes."""
     content = bytearray(after_days(8, CHUNKS))
     for first in range(0, len(content), CHUNK):
         dice = chance.random()
@@ -82,7 +82,7 @@ def committed_backups(store: MemoryStore) -> list[layout.CommitKey]:
 
 @dataclass
 class Invariant:
-    """After every step, a sealed backup without a tomb has every object that it needs."""
+    """After every step, a committed backup without a tombstone has every object that it needs."""
 
     store: MemoryStore
     completed: set[layout.CommitKey] = field(default_factory=set)
@@ -141,7 +141,7 @@ def write(
     block_bytes: int = 0,
     volume_id: VolumeId = VOLUME,
 ) -> None:
-    """W1 to W7, with the bank's own parts; chunks that a pinned base has are borrowed (W2)."""
+    """W1 to W7, with the bank's own parts; chunks that a pinned base has are reused (W2)."""
     bank = bank_on(store, site)
     bank_id = bank.open().bank_id
     for base in bases:

@@ -97,7 +97,7 @@ class Interleaving:
             # No request is under way for so long.
             while self.scheduler.late:
                 self.scheduler.late.pop()()
-            # And nobody tries a session again whose tomb may be gone.
+            # And nobody tries a session again whose tombstone may be gone.
             self._sessions.clear()
         self.store.now += timedelta(hours=hours)
 
@@ -157,7 +157,7 @@ class Interleaving:
             pass
 
     def _discard(self, store: SteppedStore, site: str, backup_id: BackupId) -> None:
-        """Of a session whose process is taken for dead, and may seal it all the same."""
+        """Of a session whose process is taken for dead, and may commit it all the same."""
         bank = bank_on(store, site)
         with suppress(BrokenInvariant):
             if not bank.observe(site, backup_id).committed:

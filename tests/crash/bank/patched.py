@@ -16,7 +16,7 @@ BLOCK = 64
 
 
 def after_days(days: int, chunks: int) -> bytes:
-    """Noise, of which each night has changed a block of one chunk; every third night of two."""
+    """Noise, of which each day has changed a block of one chunk; every third day of two."""
     content = bytearray(random.Random(0).randbytes(chunks * CHUNK))
     for day in range(1, days + 1):
         for index in {day % chunks, (day + (day % 3 == 1)) % chunks}:

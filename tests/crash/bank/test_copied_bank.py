@@ -48,7 +48,7 @@ def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None
     for key in ("bank.json", *ORDERS[order](source.objects)):
         if overwrites or key not in target.objects:
             target.put(key, source.objects[key])
-        # So that weeks pass over the whole of it, and a day between most.
+        # So that weeks pass during it, and a day between most.
         _collect(whole, target, 13)
     for (site, backup_id), content in whole.contents.items():
         assert whole.restore(site, backup_id, target) == content
@@ -72,7 +72,7 @@ def test_a_bank_that_is_brought_back_while_its_operators_work_loses_nothing(seed
 
 @pytest.mark.parametrize("overwrites", [False, True], ids=["keeps", "overwrites"])
 def test_another_attempt_that_is_committed_while_a_bank_comes_back_frees_nothing(overwrites: bool) -> None:
-    """OLD was committed by its first attempt, and has lent to NEW. The second one has put its manifest into the emptied
+    """OLD was committed by its first attempt, and is reused by NEW. The second one has put its manifest into the emptied
     bucket, and a repair finds nothing else that says what OLD is."""
     store = MemoryStore()
     bank_on(store).open()

@@ -23,7 +23,7 @@ CONTENT = b"".join(bytes([n]) * CHUNK for n in (1, 2, 3))
 
 
 def reusing() -> WholeBank:
-    """SECOND has borrowed five of six chunks from FIRST."""
+    """SECOND has reused five of six chunks from FIRST."""
     whole = WholeBank()
     whole.back_up(PARIS, FIRST, DISK, "abcdef")
     whole.back_up(PARIS, SECOND, DISK, "abcdeX")
@@ -101,7 +101,8 @@ def test_what_a_deleted_session_puts_too_late_keeps_nothing() -> None:
 
 
 def test_a_discard_that_outlived_its_tombstone_deletes_nothing_that_was_stored_since() -> None:
-    """Who opens the session again slept as long, after he had looked for a tomb; a third backup borrows from it."""
+    """Who opens the session again slept as long, after he had looked for a tombstone; a third backup reuses chunks of
+    it."""
     store = MemoryStore()
     bank_on(store).open()
     commit.open_session(store, SITE, FIRST, VOLUME)

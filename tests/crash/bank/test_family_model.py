@@ -109,8 +109,8 @@ def discard_is_overtaken_by_a_deletion(stage):
     stage.back_up(CLONE, OLD)
     stage.back_up(NEXT)
     stage.delete(OLD)
-    stage.delete(NEXT)  # moves the roll to the other volume
-    stage.collect()  # removes the manifest, which would tell the discard that the session has lent chunks
+    stage.delete(NEXT)  # moves the deletion record to the other volume
+    stage.collect()  # removes the manifest, which would tell the discard that the session's chunks are reused
     stage.lose_links()
     slow.finish()
 

@@ -46,7 +46,7 @@ def orphans(store: MemoryStore) -> set[str]:
 
 
 def frees_later(store: MemoryStore, key: str) -> bool:
-    """Whether it is a roll of a deleted backup whose chunks others still need."""
+    """Whether it is a deletion record of a deleted backup whose chunks others still need."""
     if "/rolls/" not in key:
         return False
     over = DeletionRecord.parse(store.objects[key], key).over
@@ -88,7 +88,7 @@ def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: boo
         report = collected_a_month_later(store)
         assert (bank_on(store).find(NEW) is not None) == committed
         if report.uncommitted_backups:
-            # It is whole but for its seal, so it is kept, and whoever comes next seals it.
+            # It is complete but for its commit record, so it is kept, and whoever comes next commits it.
             bank_on(store).commit(SITE, NEW, VOLUME)
             whole += 1
         assert orphans(store) == set()
@@ -175,7 +175,7 @@ def test_a_zombie_writer_is_never_committed_once_its_session_was_broken() -> Non
     assert bank_on(store).find(NEW) is None
     with pytest.raises(SourceGone):
         write(store, SITE, NEW, CONTENT)
-    # A whole manifest is kept whatever its seal says, until its own operator ends the session.
+    # A whole manifest is kept whatever its commit record says, until its own operator ends the session.
     collected_a_month_later(store)
     assert orphans(store)
     assert bank_on(store).discard(SITE, NEW)
@@ -245,7 +245,8 @@ def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
 @pytest.mark.parametrize("head_start", [0, 8, 16, 24, 32])
 @pytest.mark.parametrize("stride", sample_and_all(17, 1))
 def test_a_gc_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int, stride: int) -> None:
-    """The deletion makes `head_start` requests before the collection, and the rest between any two of its requests."""
+    """The deletion makes `head_start` requests before the garbage collection, and the rest between any two of its
+    requests."""
     prepared = MemoryStore()
     bank_on(prepared).open()
     write(prepared, SITE, FIRST, CONTENT)

@@ -25,7 +25,7 @@ from tests.fakes.volumes import read_backup
 from tests.sweeps import sample_and_all, sampled
 
 SEEDS = int(os.environ.get("CINDERBANK_INTERLEAVINGS", "12"))
-"""More of them by night. Odd ones have patches."""
+"""More of them in the nightly tests. Odd ones have patches."""
 
 
 @pytest.mark.parametrize("seed", sampled(range(SEEDS), 1))

@@ -41,7 +41,7 @@ def test_a_random_schedule_loses_a_backup_without_its_rule(mutant: Mutant) -> No
 
 
 def intent_is_lost_and_put_again(protocol: Protocol) -> None:
-    """The first attempt borrowed under an intent that nobody saw when BASE was deleted."""
+    """The first attempt reused chunks under an intent that nobody saw when BASE was deleted."""
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     first = stage.writer(NEW, BASE).until("PUT", "manifest")
@@ -55,7 +55,7 @@ def intent_is_lost_and_put_again(protocol: Protocol) -> None:
 
 
 def deleted_backup_is_discarded(protocol: Protocol) -> None:
-    """A backup that was deleted has no seal, and looks like one that never was."""
+    """A backup that was deleted has no commit record, and looks like one that never was."""
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -65,7 +65,7 @@ def deleted_backup_is_discarded(protocol: Protocol) -> None:
 
 
 def deletion_is_undone(protocol: Protocol) -> None:
-    """The seal is brought back and the tomb is removed; the roll stays."""
+    """The commit record is brought back and the tombstone is removed; the deletion record stays."""
     stage = DirectedModel(protocol)
     store = stage.place.store
     stage.back_up(BASE)
@@ -92,7 +92,8 @@ def tombstone_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
 
 
 def deleted_base_is_reused_before_its_deletion_record_is_there(protocol: Protocol) -> None:
-    """NEW is not on the roll; it has lent to LAST, and is gone, when a slow collection comes to its page."""
+    """NEW is not on the deletion record; it is reused by LAST, and is gone, when a slow garbage collection comes to its
+    page."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE)
@@ -109,7 +110,7 @@ def deleted_base_is_reused_before_its_deletion_record_is_there(protocol: Protoco
 
 
 def deletion_is_copied_halfway(protocol: Protocol) -> None:
-    """The copy has the tomb of BASE, not its roll, and nothing yet of NEW, which needs BASE."""
+    """The copy has the tombstone of BASE, not its deletion record, and nothing yet of NEW, which needs BASE."""
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -137,7 +138,7 @@ def base_of_an_open_member_is_not_copied_yet(protocol: Protocol) -> None:
 
 
 def session_is_taken_for_dead_at_a_copy(protocol: Protocol) -> None:
-    """Its manifest and seal are still to come there."""
+    """Its manifest and commit record are still to come there."""
     stage = DirectedModel(protocol)
     new = stage.writer(NEW).until("PUT", "manifest")
     copy = stage.half_copy(NEW)
@@ -164,7 +165,7 @@ def session_is_committed_while_it_is_voided(protocol: Protocol) -> None:
 
 
 def session_is_committed_while_it_is_discarded(protocol: Protocol) -> None:
-    """An attempt that was taken for dead ends well, and another backup borrows from it."""
+    """An attempt that was taken for dead ends well, and another backup reuses chunks of it."""
     stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "seal", BASE)
     discarding = stage.discarding(BASE).until("PUT", "tomb", BASE)
@@ -174,7 +175,7 @@ def session_is_committed_while_it_is_discarded(protocol: Protocol) -> None:
 
 
 def discard_outlives_its_tombstone(protocol: Protocol) -> None:
-    """So does somebody who has seen no tomb before, and who opens the session again."""
+    """So does somebody who has seen no tombstone before, and who opens the session again."""
     stage = DirectedModel(protocol)
     late = stage.writer(BASE).until("PUT", "intent")
     discarding = stage.discarding(BASE).until("DELETE", "intent")
@@ -203,7 +204,7 @@ def gc_outlives_a_tombstone(protocol: Protocol) -> None:
 
 
 def tombstone_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
-    """BASE ends well after its discard has looked, and lends a chunk that is about to go."""
+    """BASE ends well after its discard has looked, and offers a chunk that is about to go."""
     stage = DirectedModel(protocol)
     attempt = stage.writer(BASE).until("PUT", "manifest")
     discarding = stage.discarding(BASE).until("LIST", "roll")
@@ -215,7 +216,7 @@ def tombstone_of_a_discarded_session_is_lost(protocol: Protocol) -> None:
 
 
 def voided_session_is_repaired(protocol: Protocol) -> None:
-    """It has borrowed from BASE, and nobody knew of it when BASE was deleted."""
+    """It has reused chunks of BASE, and nobody knew of it when BASE was deleted."""
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     new = stage.writer(NEW, BASE).until("PUT", "manifest")
@@ -238,7 +239,7 @@ def base_is_committed_after_its_discard_has_looked(protocol: Protocol) -> None:
 
 
 def member_was_deleted_and_its_deletion_record_is_not_copied_yet(protocol: Protocol) -> None:
-    """BASE is on the roll, and has lent to LAST what it had from OLD."""
+    """BASE is on the deletion record, and has passed on to LAST what it had from OLD."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE, OLD)
@@ -251,7 +252,7 @@ def member_was_deleted_and_its_deletion_record_is_not_copied_yet(protocol: Proto
 
 
 def backup_is_deleted_at_a_copy(protocol: Protocol) -> None:
-    """NEW is on the roll that was copied, and is not there itself."""
+    """NEW is on the deletion record that was copied, and is not there itself."""
     stage = DirectedModel(protocol)
     stage.back_up(LAST)
     stage.back_up(BASE)
@@ -263,7 +264,7 @@ def backup_is_deleted_at_a_copy(protocol: Protocol) -> None:
 
 
 def another_attempt_is_repaired_at_a_copy(protocol: Protocol) -> None:
-    """Its manifest came late to an emptied place, where the seal of BASE, and NEW, are still to come."""
+    """Its manifest came late to an emptied place, where the commit record of BASE, and NEW, are still to come."""
     stage = DirectedModel(protocol)
     stage.back_up(BASE)
     stage.back_up(NEW, BASE)
@@ -290,7 +291,7 @@ def copy_in_use_is_copied_into_again(protocol: Protocol) -> None:
 
 
 def base_is_deleted_while_a_deletion_record_is_made(protocol: Protocol) -> None:
-    """LAST came when the manifests had been listed, and its base BASE has a tomb when the tombs are."""
+    """LAST came when the manifests had been listed, and its base BASE has a tombstone when the tombstones are."""
     stage = DirectedModel(protocol)
     stage.back_up(OLD)
     stage.back_up(BASE)

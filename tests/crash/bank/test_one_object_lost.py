@@ -29,7 +29,7 @@ DAMAGES = _lose, _cut, _flip
 
 
 def _cases() -> Iterator[object]:
-    """Half of them by night only."""
+    """Half of them only in the nightly tests."""
     for at, damage in enumerate(DAMAGES):
         for encrypted, has_patches in product((False, True), repeat=2):
             marks = [pytest.mark.nightly] * ((at + encrypted + has_patches) % 2 == 0)

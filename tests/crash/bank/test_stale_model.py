@@ -14,7 +14,7 @@ from tests.sweeps import sampled
 BLOCKS = 20
 SCHEDULES = 2000
 OLD, BASE, NEW = 10, 30, 2
-"""Sessions of one volume. A collection reads the manifest of NEW first."""
+"""Sessions of one volume. A garbage collection reads the manifest of NEW first."""
 
 
 @pytest.mark.parametrize("block", sampled(range(BLOCKS), 1))
@@ -48,7 +48,8 @@ def deletion_record_is_listed_before_its_tombstone(stage, store):
 
 
 def start_backup_whose_base_is_deleted(stage, store):
-    """The roll of BASE omits NEW, which is still running when that deletion is settled. Only its intent is listed."""
+    """The deletion record of BASE omits NEW, which is still running when that deletion is settled. Only its intent is
+    listed."""
     stage.back_up(BASE)
     with store.missing():
         writer = stage.writer(NEW, BASE).until("PUT", "chunk")
@@ -73,7 +74,7 @@ def backup_ends_between_two_reads_of_a_gc(stage, store):
 
 
 def settle_deletion_of_old(stage, store):
-    """BASE has chunks of OLD, whose roll omits it."""
+    """BASE has chunks of OLD, whose deletion record omits it."""
     stage.back_up(OLD)
     with store.missing():
         stage.back_up(BASE, OLD)
@@ -125,7 +126,8 @@ def tombstone_of_an_undeleted_backup_is_still_listed(stage, store):
 
 
 def late_manifest_is_repaired(stage, store):
-    """NEW was ended before it wrote its manifest. The repair lists neither the tomb of BASE nor its roll."""
+    """NEW was ended before it wrote its manifest. The repair lists neither the tombstone of BASE nor its deletion
+    record."""
     stage.back_up(BASE)
     writer = stage.writer(NEW, BASE).until("PUT", "chunk")
     stage.collect(breaks_percent=100)

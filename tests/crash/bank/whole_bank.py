@@ -55,7 +55,7 @@ def pages(kinds: str) -> bytes:
 
 @dataclass
 class WholeBank:
-    """Backups of two sites, borrowed chunks, a deleted base that still lends, one that is gone, a dead
+    """Backups of two sites, reused chunks, a deleted base that is still reused, one that is gone, a dead
     session, one that is open, a read pin, a writer's mark and a report of damage."""
 
     store: MemoryStore = field(default_factory=MemoryStore)
@@ -146,7 +146,7 @@ def make(*, encrypted: bool = False, has_patches: bool = False) -> WholeBank:
     whole.back_up(PARIS, numbered(1), DISK, "ab0cd")
     whole.back_up(PARIS, numbered(2), DISK, "ab0xd")
     whole.back_up(PARIS, numbered(3), DISK, "ay0xd")
-    whole.delete(PARIS, numbered(1))  # its chunks a, b, d are still lent
+    whole.delete(PARIS, numbered(1))  # its chunks a, b, d are still reused
     whole.back_up(PARIS, numbered(4), DISK, "ab0wz" if has_patches else "ay0xz")
     whole.back_up(PARIS, numbered(5), DATA, "000f")
     whole.back_up(ROME, numbered(6), HOME, "gh")

@@ -1,6 +1,6 @@
 """Starts Barbican at both sites, and creates a volume type for encrypted volumes.
 
-An optional part: the tests that need it bring it up (`up(only=("barbican",))`), beside a rig that is
+An optional part: the tests that need it bring it up (`up(only=("barbican",))`), beside a test environment that is
 up. The sites' Cinder and Glance name it in their settings always, and ask it only for encrypted volumes.
 What it needs beside requirements.lock has a folder of its own, as cinder-backup's.
 

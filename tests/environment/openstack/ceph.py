@@ -24,7 +24,7 @@ RADOSGW_USER = "bank"
 
 
 def wanted(test_env: RealEnvironment) -> bool:
-    """Whether a site of this rig has its volumes on Ceph."""
+    """Whether a site of this test environment has its volumes on Ceph."""
     return "rbd" in [test_env.backend(site) for site in ("a", "b")]
 
 
@@ -172,7 +172,7 @@ def empty_trash(test_env: RealEnvironment, pool_name: str) -> None:
 
 
 def start_radosgw(test_env: RealEnvironment, access_key: str, secret_key: str) -> str:
-    """Starts Ceph's S3 beside the rig's own and returns its address. Needs the part `ceph` up."""
+    """Starts Ceph's S3 beside the test environment's own and returns its address. Needs the part `ceph` up."""
     if not wanted(test_env):
         raise ServiceFailed("no site of this rig has Ceph, so there is no radosgw")
     _keep_daemon_keyring(test_env, "client.rgw.a", folder(test_env) / "client.rgw.a.keyring")

@@ -96,7 +96,7 @@ def _make_mariadb(test_env: RealEnvironment) -> None:
 
 def _mariadb(test_env: RealEnvironment) -> Service:
     folder = _mariadb_folder(test_env)
-    # The rig's data is worth nothing after a power cut, so no write waits for the disk.
+    # The test environment's data is worth nothing after a power cut, so no write waits for the disk.
     unsafe_but_quick = (
         "--innodb-flush-log-at-trx-commit=0",
         "--innodb-flush-method=nosync",

@@ -92,7 +92,7 @@ def root_disks_on_ceph(site: OpenStackSite) -> Iterator[None]:
 
 
 def remove_taps(state: Path) -> None:
-    """Delete the tap devices of the guests that were not deleted. They outlive the processes of a rig."""
+    """Delete the tap devices of the guests that were not deleted. They outlive the processes of a test environment."""
     for guest in state.glob(f"site-*/{NAME}/etc/qemu/*.xml"):
         for device in re.findall("<target dev='(tap[^']+)'", guest.read_text()):
             succeeds("ip", "link", "delete", device)

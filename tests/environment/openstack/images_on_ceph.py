@@ -2,8 +2,8 @@
 
 Cinder then creates a volume from a raw image by cloning it, so the image is the parent of the volume. Whether Glance
 can delete an image with clones depends on Ceph's clone format. With format 1 (a cluster whose
-`require_min_compat_client` is before mimic, as in the rig) it answers 409; with format 2 the image goes into Ceph's
-trash. https://docs.ceph.com/en/latest/rbd/rbd-openstack/
+`require_min_compat_client` is before mimic, as in the test environment) it answers 409; with format 2 the image goes
+into Ceph's trash. https://docs.ceph.com/en/latest/rbd/rbd-openstack/
 """
 
 from collections.abc import Iterator

@@ -58,7 +58,7 @@ def key() -> str:
 
 
 def folder(test_env: RealEnvironment) -> Path:
-    """Where the environment of this rig is: chosen by its last `up`, whatever PATH says later."""
+    """Where the environment of this test environment is: chosen by its last `up`, whatever PATH says later."""
     chosen = _link(test_env)
     return Path(os.readlink(chosen)) if chosen.is_symlink() else _newest(test_env)
 

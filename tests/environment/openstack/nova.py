@@ -1,4 +1,4 @@
-"""Starts Nova and Placement at both sites. An optional part: `up(only=("nova",))`, beside a rig that is up.
+"""Starts Nova and Placement at both sites. An optional part: `up(only=("nova",))`, beside a test environment that is up.
 
 drivers/rig_compute.py replaces libvirt. Without the part of neutron.py there are no networks, and servers are
 created with `networks: none`. The end of nova-compute takes all devices away. On NFS, the snapshot of an attached volume
@@ -61,7 +61,7 @@ def disks_of(site: OpenStackSite, server_id: str) -> Path:
 
 
 def remove_disks(state: Path) -> None:
-    """Release the loop devices that outlive the processes of a rig."""
+    """Release the loop devices that outlive the processes of a test environment."""
     for device in state.glob(f"site-*/{NAME}/disks/*/*"):
         disks.remove(device)
 

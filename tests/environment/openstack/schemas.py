@@ -44,7 +44,8 @@ def create(
 ) -> dict[str, Path]:
     """Makes a database for each service from a dump in the cache, and returns the dumps.
 
-    The first rig of a machine makes the dump with the service's command. `key` names the versions of the services.
+    The first test environment of a machine makes the dump with the service's command. `key` names the versions of the
+    services.
     """
     folder = test_env.cache / "schemas" / key
     dumps = {service: folder / f"{service}.sql" for service in commands}

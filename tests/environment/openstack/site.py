@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 ADMIN_PASSWORD = "rig-admin"
 SERVICE_PASSWORD = "rig-service"
-# What Barbican encrypts secrets with (Fernet). The rig's secrets protect nothing.
+# What Barbican encrypts secrets with (Fernet). The test environment's secrets protect nothing.
 BARBICAN_KEY = base64.urlsafe_b64encode(b"\x42" * 32).decode()
 SETTINGS = {"keystone": "keystone.conf", "glance": "glance-api.conf", "cinder": "cinder.conf"}
 
@@ -252,7 +252,7 @@ def _as_settings(options: Options) -> str:
     return "\n".join(["", "# Changed by a test.", *lines, ""]) if lines else ""
 
 
-# The part of the rig that a site is.
+# The part of the test environment that a site is.
 
 
 def before_start(site: OpenStackSite) -> None:
@@ -289,7 +289,7 @@ def start(site: OpenStackSite) -> None:
 
 def _environment(test_env: RealEnvironment) -> Environment:
     if not all(site.seeded.exists() for site in test_env.sites):
-        return {}  # a rig without OpenStack, by `up --only`
+        return {}  # a test environment without OpenStack, by `up --only`
     path = test_env.state / "clouds.yaml"
     seed.write_clouds(test_env.sites, path)
     return {"OS_CLIENT_CONFIG_FILE": (str(path), "clouds: " + ", ".join(seed.cloud_names(test_env.sites)))}

@@ -1,8 +1,8 @@
 """A third site, "z", on an older release: Zed as Debian 12 packages it (Keystone 22, Glance 25, Cinder 21).
 
-An optional part: `up(only=("zed",))`, beside a rig that is up. It has the back end of site A, and no cluster. Debian's
-packages are not installed, but unpacked into a Python environment in the cache, which has the programs and settings
-files at the same places as that of the other sites.
+An optional part: `up(only=("zed",))`, beside a test environment that is up. It has the back end of site A, and no
+cluster. Debian's packages are not installed, but unpacked into a Python environment in the cache, which has the
+programs and settings files at the same places as that of the other sites.
 """
 
 import hashlib

@@ -9,7 +9,7 @@
 | flatten.jsonl | the same for a restore that flattens its volume; only version 0.1.0 does that |
 | shortcut.jsonl | each state of a run that transport Auto sent through Glance instead of a device; only version 0.3.0 does that |
 | policies.jsonl | a VolumeBackupPolicy during and after a run, with its VolumeBackups |
-| cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the rig |
+| cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the test environment |
 
 A file that exists is never written again. The script uses the names of today's code, so it runs on the newest release only.
 """
@@ -153,7 +153,7 @@ def policies():
     house.days(2)
     yield state("between-runs")
     house = PolicyOperator(**spec)
-    house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one tick creates backups of
+    house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one reconciliation creates backups of
     house.clock.advance(86400)
     house.reconcile()
     yield state("during-a-run")

@@ -1,6 +1,6 @@
 """What must hold after every event. The message of a broken promise begins with its name.
 
-Only the simulation's own records may excuse the product from an invariant. A status that claims health adds obligations,
+Only the simulation's own records may excuse the product from an invariant. A status that reports health adds obligations,
 and `all_is_well` requires that status.
 """
 
@@ -130,7 +130,7 @@ class Promises:
         return not run or self.team.runs_back(run) > MAX_RUNS_BACK
 
     def _plan(self, app, *options):
-        beside = ["--set=target.persistentVolumeClaim.name=other"] if app == "db" else []  # the claims are in use
+        beside = ["--set=target.persistentVolumeClaim.name=other"] if app == "db" else []  # the PVCs are in use
         return self.site.command("restore", *asking_for(app), "--dry-run", *beside, *options)
 
     def _newest_data_comes_back(self, app):
@@ -165,7 +165,7 @@ class Promises:
                 )
 
     def pvcs_have(self, wanted):
-        """The Pods run on exactly the data of these backups, and the claims are as they were. The team uses them."""
+        """The Pods run on exactly the data of these backups, and the PVCs are as they were. The team uses them."""
         plane, end = self.site.plane, self.site.clock.seconds + 2 * HOUR
         while len(plane.mounted) < len(PODS) or self.unfinished():
             assert self.site.clock.seconds < end, f"claims: only {[*plane.mounted]} run. {self.unfinished()}"
@@ -324,7 +324,7 @@ class Promises:
                     assert (PODS[-1], token) in freezes, f"freeze: in vain: {each}"
 
     def all_is_well(self):
-        """After a night without trouble. Otherwise a status that is never green would keep every promise."""
+        """After a day without trouble. Otherwise a status that is never green would keep every promise."""
         self.seen["well"] += 1
         assert is_true(self._bank(), "Ready", "Copied"), f"recovery: the bank says {self._bank()['status']}"
         for app in DISKS:

@@ -77,7 +77,7 @@ class ShopWithManualRuns:
         self.change(BANK, "main", accessMode="ReadOnly")
 
     def refuse_writes(self):
-        """As after the rights of the S3 credentials were reduced."""
+        """As after the permissions of the S3 credentials were reduced."""
         store = self.site.stores["cinderbank"]
 
         def refuse(*_, **__):

@@ -205,7 +205,7 @@ def test_commands_schedule_and_delete(scene):
     scene.run(15 * MINUTE)
     before, (newest, oldest) = scene.stored(), scene.team.stored(disk)
 
-    runs("-n spare delete data-db-0 --all-backups --yes", 65)  # the same site, but not its claim
+    runs("-n spare delete data-db-0 --all-backups --yes", 65)  # the same site, but not its PVC
     assert scene.backup("from-git").status.ignores_delete
     assert mentions(runs("delete backup/from-git --yes").text, "bank/offsite", "deleted", "7 days")
     assert scene.stored() == before - {oldest.id}

@@ -1,4 +1,4 @@
-"""Swaps beside other controllers, with the real operator and commands."""
+"""Rollbacks beside other controllers, with the real operator and commands."""
 
 from contextlib import suppress
 

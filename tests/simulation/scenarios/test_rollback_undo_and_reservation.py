@@ -1,4 +1,4 @@
-"""The commands that swap and reserve the volumes of claims, with the real operator."""
+"""The commands that replace and reserve the volumes of PVCs, with the real operator."""
 
 import io
 from functools import partial

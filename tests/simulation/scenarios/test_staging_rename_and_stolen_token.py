@@ -1,4 +1,4 @@
-"""Scenarios of docs/staging.md, docs/rename-namespace.md and docs/stolen-token.md: what they claim about later days and
+"""Scenarios of docs/staging.md, docs/rename-namespace.md and docs/stolen-token.md: what they say about later days and
 later recoveries. tests/e2e/test_cluster_bank_tasks.py runs their commands."""
 
 import pytest

@@ -1,4 +1,4 @@
-"""The controllers of Kubernetes and of the CSI driver that act on claims, PersistentVolumes and Pods.
+"""The controllers of Kubernetes and of the CSI driver that act on PVCs, PersistentVolumes and Pods.
 
 Each method names the code whose rules it follows. They run in any order, up to two seconds after a change, so the
 operator sees the states in between. All Pods are in the namespace `team`, on one node.
@@ -71,7 +71,7 @@ class ControlPlane:
         self.due = math.inf
         self.on_provision = lambda volume: None
         self.history = []
-        """What has happened to Pods and claims: "start", "stop" or "provision"."""
+        """What has happened to Pods and PVCs: "start", "stop" or "provision"."""
         self.started_at = {}
         self.mounted = {}
         """The volumes of each running Pod, by its name."""
@@ -105,14 +105,14 @@ class ControlPlane:
         return self._release, self._reclaim, self._protect_volume
 
     def volume_of(self, pvc_name, namespace="team"):
-        """The PersistentVolume of a claim that is bound."""
+        """The PersistentVolume of a PVC that is bound."""
         pvc = self.kube.get(pvc_path(namespace, pvc_name))
         if pvc is None or pvc["status"]["phase"] != "Bound":
             return None
         return self.kube.get(persistent_volume_path(pvc["spec"]["volumeName"]))
 
     def enlarge(self, namespace, pvc_name, request):
-        """A user raises the request of a bound claim, and external-resizer extends its volume."""
+        """A user raises the request of a bound PVC, and external-resizer extends its volume."""
         change = {"spec": {"resources": {"requests": {"storage": request}}}}
         gib = _gib(self.kube.merge_patch(pvc_path(namespace, pvc_name), change))
         volume = self.volume_of(pvc_name, namespace)
@@ -144,7 +144,7 @@ class ControlPlane:
     # Pods.
 
     def _keep_replicas(self, path, found):
-        """pkg/controller/statefulset. It creates no Pod while one of its claims is being deleted."""
+        """pkg/controller/statefulset. It creates no Pod while one of its PVCs is being deleted."""
         name, spec = f"{name_of(found)}-0", found["spec"]
         pod, own = self.kube.get(f"{PODS}/{name}"), {}
         if pod and not spec["replicas"] and not is_deleting(pod):
@@ -178,7 +178,7 @@ class ControlPlane:
             self.kube.merge_patch(path, {"spec": {"nodeName": NODE}})
 
     def _run(self, path, pod):
-        """The kubelet. It mounts no claim that is being deleted."""
+        """The kubelet. It mounts no PVC that is being deleted."""
         name = name_of(pod)
         if is_deleting(pod):
             end = self._ends.setdefault(pod["metadata"]["uid"], self.clock.seconds + self.rng.uniform(1, 30))
@@ -207,7 +207,7 @@ class ControlPlane:
         for name in [*self.mounted]:
             self._unmount(name)
 
-    # Claims.
+    # PVCs.
 
     def _bind(self, path, pvc):
         """syncUnboundClaim of pkg/controller/volume/persistentvolume: a reserved volume comes before the provisioner."""
@@ -227,7 +227,7 @@ class ControlPlane:
             self._annotate(path, pvc, PROVISIONER, DRIVER)
 
     def _provision(self, path, pvc):
-        """external-provisioner. It leaves a claim with a dataSourceRef of a foreign kind to a populator."""
+        """external-provisioner. It leaves a PVC with a dataSourceRef of a foreign kind to a populator."""
         spec, name = pvc["spec"], f"pvc-{pvc['metadata']['uid']}"
         is_asked = PROVISIONER in _noted(pvc) and not spec.get("volumeName") and "dataSourceRef" not in spec
         if not is_asked or self.kube.get(persistent_volume_path(name)):
@@ -251,7 +251,7 @@ class ControlPlane:
         self.on_provision(volume)
 
     def _protect_pvc(self, path, pvc):
-        """pkg/controller/volume/pvcprotection: only a scheduled Pod holds a claim."""
+        """pkg/controller/volume/pvcprotection: only a scheduled Pod holds a PVC."""
         if not any("nodeName" in pod["spec"] and name_of(pvc) in pvcs_of(pod) for pod in self.kube.stored(PODS)):
             self._let_go(path, pvc, PVC_PROTECTION)
 
@@ -277,7 +277,7 @@ class ControlPlane:
             self.kube.merge_patch(path, {"status": {"phase": phase}})
 
     def _reclaim(self, path, volume):
-        """shouldDelete of external-provisioner. It looks at the phase, and not at the claim."""
+        """shouldDelete of external-provisioner. It looks at the phase, and not at the PVC."""
         is_free = volume["status"]["phase"] == "Released" and not is_deleting(volume)
         is_ours = _noted(volume).get(PROVISIONED_BY) == DRIVER
         if is_free and is_ours and volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete":

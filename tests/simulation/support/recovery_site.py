@@ -121,7 +121,7 @@ class RecoverySite(OtherSite):
         self.violations += [] if holds else [violation]
 
     def _serve_devices(self):
-        """The binder and the attacher for the claims in the operator's namespace."""
+        """The binder and the attacher for the PVCs in the operator's namespace."""
         self.cloud.settle()
         for path in [
             each for each in self.kube.objects.paths("/persistentvolumeclaims") if "cinderbank-device-" in each

@@ -15,7 +15,7 @@ from tests.simulation.support.team import Team
 
 
 class SimulatedShop:
-    """Two claims under one policy. They had the data `first` and `second` in its runs, and have `live` now."""
+    """Two PVCs under one policy. They had the data `first` and `second` in its runs, and have `live` now."""
 
     def __init__(self, clock, folder):
         self.site = SimulatedSite(clock, random.Random(1), folder)

@@ -148,7 +148,8 @@ class FakeClouds:
 
 
 class Mortal:
-    """The API server for the operator, which is killed with `SimulatedSite.kill_chance` before or after each step of a swap."""
+    """The API server for the operator, which is killed with `SimulatedSite.kill_chance` before or after each step of a
+    rollback."""
 
     def __init__(self, site):
         self.site = site

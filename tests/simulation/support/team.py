@@ -2,11 +2,11 @@
 
 | application | volumes | known by | policy |
 |---|---|---|---|
-| db | an xfs claim and a Block claim, each with a Pod that has a hook | claim | by label |
+| db | an xfs PVC and a Block PVC, each with a Pod that has a hook | PVC | by label |
 | web | two volumes of a server | server | by server |
 | nightly | two plain volumes | name | deploy/samples/policy.yaml, with drills |
 
-A StatefulSet creates the first claim from its template. The second is a manifest of its own.
+A StatefulSet creates the first PVC from its template. The second is a manifest of its own.
 The bank is deploy/samples/bank.yaml, with copies. The namespace `spare` reads it as another site.
 """
 
@@ -90,7 +90,7 @@ class Team:
         self.disks, self.owners = {}, {}
         """By name; and by the id of each volume that they have had."""
         self.kept, self.way_back = {}, None
-        """The content of the volumes that claims had, by id. And the last swap, with the volumes before it."""
+        """The content of the volumes that PVCs had, by id. And the last rollback, with the volumes before it."""
         self.has_empty_pvcs, self.empty_until = False, None
         self.backed_up = set()
         """Ids of volumes, also of empty ones and of copies."""
@@ -145,7 +145,7 @@ class Team:
         return self.site.plane.volume_of(disk.name)["spec"]["persistentVolumeReclaimPolicy"]
 
     def delete(self, volume_id):
-        """With its PersistentVolume and its claim."""
+        """With its PersistentVolume and its PVC."""
         del self.cloud.volumes[volume_id]
         for raw in self.kube.stored(persistent_volume_path()):
             if raw["spec"]["csi"]["volumeHandle"] == volume_id:
@@ -154,7 +154,7 @@ class Team:
                     self.kube.drop(pvc_path("team", raw["spec"]["claimRef"]["name"]))
 
     def tidy_up(self):
-        """Makes room for new volumes: deletes the kept ones, unless they have a snapshot."""
+        """Makes space for new volumes: deletes the kept ones, unless they have a snapshot."""
         for each in self.kept.keys() - {each.volume_id for each in self.cloud.snapshots.values()}:
             self.delete(each)
             del self.kept[each]
@@ -232,14 +232,14 @@ class Team:
         return max(len({it.run or it.id for it in found if not it.is_repeat}) for found in (in_bank, of_policy))
 
     def _owner_of(self, volume_id):
-        """A policy may back up the restored volume of a claim before the team has begun to use it."""
+        """A policy may back up the restored volume of a PVC before the team has begun to use it."""
         bound = (each for each in self.of("db") if self.kube.get(pvc_path("team", each.name)))
         volumes = ((each, self.site.plane.volume_of(each.name)) for each in bound)
         found = (disk for disk, raw in volumes if raw and raw["spec"]["csi"]["volumeHandle"] == volume_id)
         return self.owners[volume_id] if volume_id in self.owners else next(found, None)
 
     def are_behind_empty_ones(self, backups):
-        """True if an empty volume of the claim has a later backup. Only a person can tell which of them is meant."""
+        """True if an empty volume of the PVC has a later backup. Only a person can tell which of them is meant."""
         return self.empty_until is not None and any(each.at < self.empty_until for each in backups)
 
     def _note(self, transfer, is_encrypted):
@@ -303,7 +303,7 @@ class Team:
             self.site.run(60)
 
     def sync(self, *, fills):
-        """Applies the policies and the application. With `fills` its claims name the policy."""
+        """Applies the policies and the application. With `fills` its PVCs name the policy."""
         for app, raw in self.policies.items():
             self.kube.put(object_path("VolumeBackupPolicy", "team", app), raw)
         source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}

@@ -271,7 +271,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ("Pod evicted for the 99th time", {"state": snapshotted(intent("transfer-errors", tries=3)), "transfer": JobFailed("PodLost", "x", True)}, steps.ForgetTransfer),
     ("transfer failed for good", {"state": snapshotted(), "transfer": JobFailed("X", "x", False)}, steps.Conclude),
     ("transfer succeeded, no manifest", {"state": snapshotted(seen("image")), "images": [image()], "transfer": SUCCEEDED}, steps.ForgetTransfer),
-    # sealing
+    # committing
     ("manifest", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=GIB), "transfer": SUCCEEDED}, b.Commit),
     ("manifest, operator restarted", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True)}, b.Commit),
     ("manifest of another size", {"state": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=1)}, steps.Conclude),

@@ -1,4 +1,4 @@
-"""A backup knows its claim or server however it was ordered, and a restore gives the claim back."""
+"""A backup knows its PVC or server however it was ordered, and a restore gives the PVC back."""
 
 import pytest
 
@@ -66,7 +66,7 @@ class SiteWithPvcs(NamespaceWithBackup):
         return tags
 
     def restore(self, name="data"):
-        """Loses the claim `data`. Returns the new claim, its PersistentVolume, and the warnings."""
+        """Loses the PVC `data`. Returns the new PVC, its PersistentVolume, and the warnings."""
         self.kube.objects.pop(pvc_path("team", "data"), None)
         self.transfers.attempts.clear()
         path, runs = object_path(VOLUME_RESTORE, "team", "back"), RestoreReconciler(self.context)

@@ -66,7 +66,7 @@ def peak_bytes(target: Target, body: bytes) -> int:
 
 
 def test_a_zstd_bomb_costs_no_more_than_the_chunk() -> None:
-    """A frame that claims 1 GiB where 4 KiB must be, and one that lies about its size."""
+    """A frame that declares 1 GiB where 4 KiB must be, and one that lies about its size."""
     import zstandard
 
     target = TARGETS["envelope"]

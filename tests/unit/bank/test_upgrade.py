@@ -58,7 +58,7 @@ class Golden:
         return bank_on(self.store, site, keks=keks, now=lambda: self.store.now, **options)
 
     def maintain(self, *pauses_days):
-        """Collect after each pause; returns why the last collection has kept chunks."""
+        """Collect after each pause; returns why the last garbage collection has kept chunks."""
         for days in pauses_days:
             self.store.now += timedelta(days=days)
             report = collect(self.store, SITE, self.bank().keys, GcRules(max_delete_percent=100))
@@ -95,7 +95,8 @@ class Golden:
         del self.backups[SITE, numbered(number)]
 
     def void_as_the_first_release(self, number):
-        """When it finds a manifest without the first copy of its seal, it writes a VOID seal and a tombstone."""
+        """When it finds a manifest without the first copy of its commit record, it writes a VOID commit record and a
+        tombstone."""
         commit_record = json.loads(VOID_RECORD.dump())
         del commit_record["sum"]
         self.store.put(layout.commit_record(SITE, numbered(number), VOLUME), canonical_json(commit_record))
@@ -255,7 +256,7 @@ def test_second_copies_do_not_bring_back_what_the_first_release_deletes():
     golden.maintain(0)
     golden.delete_as_the_first_release(3, (3, 1))
     assert golden.flaws() == golden.maintain(1) == []
-    golden.take([layout.tombstone(SITE, numbered(3))])  # as its collection does after 30 days
+    golden.take([layout.tombstone(SITE, numbered(3))])  # as its garbage collection does after 30 days
     assert golden.contents() == golden.backups
     assert golden.flaws() == []
 

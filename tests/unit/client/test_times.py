@@ -14,7 +14,7 @@ from cinderbank.errors import InvalidSpec
 
 PARIS = ZoneInfo("Europe/Paris")
 NOW = datetime(2026, 10, 25, 12, 0, tzinfo=UTC)
-"""A Sunday. In the night before, Paris has changed from +02 to +01."""
+"""A Sunday. A few hours before, Paris has changed from +02 to +01."""
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def test_the_package_requires_what_it_imports_and_nothing_else() -> None:
 
 
 def test_what_the_tests_import_is_in_a_group() -> None:
-    """The rig installs the environments in which its own modules run."""
+    """The test environment installs the environments in which its own modules run."""
     paths = [each for each in (ROOT / "tests").rglob("*.py") if not each.is_relative_to(ROOT / "tests/environment")]
     groups = [each for group in PROJECT["dependency-groups"].values() for each in group]
     assert imported(paths) - names(REQUIRED + groups) == set()

@@ -1,4 +1,4 @@
-"""Tests the manifests in deploy/: minimal rights, hardened Pods, existing settings, no secrets."""
+"""Tests the manifests in deploy/: minimal permissions, hardened Pods, existing settings, no secrets."""
 
 import re
 import subprocess
@@ -89,7 +89,7 @@ def test_the_kustomization_of_the_crds_has_them_all() -> None:
     assert listing["resources"] == sorted(f"{resource.crd_name}.yaml" for resource in ALL_RESOURCES)
 
 
-# Rights.
+# Permissions.
 
 
 def test_secrets_are_only_read_by_name() -> None:
@@ -105,7 +105,7 @@ def test_no_rule_is_wild() -> None:
 
 
 def test_every_role_is_the_operator_s_or_the_users_() -> None:
-    """Jobs have no rights: nothing is bound to another account, and their Pods get no token."""
+    """Jobs have no permissions: nothing is bound to another account, and their Pods get no token."""
     bindings = [each for each in INSTALLED + FOR_PVCS if each["kind"].endswith("RoleBinding")]
     account = {"kind": "ServiceAccount", "name": "cinderbank-operator", "namespace": "cinderbank-system"}
     assert [each["subjects"] for each in bindings] == [[account]] * 7
@@ -175,7 +175,7 @@ def test_an_operator_of_single_namespaces_gets_no_right_to_all_pvcs_or_pods() ->
 
 
 def test_rules_name_our_kinds() -> None:
-    """What is watched and worked on has the same rights everywhere; what is mirrored has its own."""
+    """What is watched and worked on has the same permissions everywhere; what is mirrored has its own."""
     mirrored = {"recoverypoints"}
     worked_on = {resource.plural for resource in RESOURCES} - mirrored
     found = [

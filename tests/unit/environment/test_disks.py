@@ -1,4 +1,4 @@
-"""Tests how the rig ends the daemon behind an attached volume."""
+"""Tests how the test environment ends the daemon behind an attached volume."""
 
 import subprocess
 import sys

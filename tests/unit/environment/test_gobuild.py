@@ -1,4 +1,4 @@
-"""Tests when the rig builds its Go programs again."""
+"""Tests when the test environment builds its Go programs again."""
 
 from dataclasses import replace
 from pathlib import Path

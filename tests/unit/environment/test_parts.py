@@ -1,4 +1,4 @@
-"""Tests which parts of the rig `up` starts."""
+"""Tests which parts of the test environment `up` starts."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Tests how the rig chooses its ports."""
+"""Tests how the test environment chooses its ports."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""Tests that the rig stops its own processes and no others."""
+"""Tests that the test environment stops its own processes and no others."""
 
 import os
 import signal

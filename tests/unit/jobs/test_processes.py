@@ -304,7 +304,7 @@ def test_a_finished_one_can_be_started_again(programs: Programs) -> None:
 
 
 def test_none_is_started_after_the_end(programs: Programs) -> None:
-    """By a tick that was at work when the operator was told to end."""
+    """By a reconciliation that was at work when the operator was told to end."""
     programs.run(BLOCKS, "two")
     programs.processes.close()
     with pytest.raises(Unavailable, match="the operator is shutting down"):

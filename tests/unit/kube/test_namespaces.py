@@ -1,4 +1,4 @@
-"""The whole operator, with its watches: a namespace that goes away, and objects whose ticks raise."""
+"""The whole operator, with its watches: a namespace that goes away, and objects whose reconciliations raise."""
 
 import json
 import threading

@@ -119,7 +119,7 @@ def report(percent: float | None = None, phase: Phase = Phase.TRANSFERRING) -> R
 
 
 class PublishedObject:
-    """One object whose ticks publish one after the other."""
+    """One object whose reconciliations publish one after the other."""
 
     def __init__(self) -> None:
         self.api, self.clock = Api(), Clock()
@@ -140,7 +140,7 @@ class PublishedObject:
         )
 
     def publish(self, what: RunReport) -> bool:
-        """One tick; whether it wrote."""
+        """One reconciliation; whether it wrote."""
         before = len(self.api.applied)
         self.records().publish(RunState(), what)
         written = len(self.api.applied) > before

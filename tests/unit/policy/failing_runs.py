@@ -45,7 +45,7 @@ def days(house, count, failing=(), **how):
 
 
 def kept(house, number=1):
-    """The nights, counted from 1, of the Completed backups of a volume."""
+    """The days, counted from 1, of the Completed backups of a volume."""
     ours = (each for each in house.children() if number_of(each) == number)
     good = (c for c in ours if c["status"]["phase"] == "Completed" and "deletionTimestamp" not in c["metadata"])
     return [int(each["metadata"]["labels"][RUN_LABEL][6:8]) - 22 for each in good]

@@ -45,7 +45,7 @@ def test_keep_within_counts_from_the_newest_backup():
 
 
 def lost(new=(), **spec):
-    """Volume 1 has two backups, and is deleted after the second night."""
+    """Volume 1 has two backups, and is deleted after the second day."""
     retention = {"keepLast": 2, "expireGoneAfter": "3d", **spec.pop("retention", {})}
     house = PolicyOperator(retention=retention, **spec)
     run_daily(house, 2)
@@ -148,7 +148,7 @@ def test_an_empty_volume_in_the_pvc_displaces_nothing(metadata):
 @pytest.mark.parametrize("days_between", [0, 3])
 def test_a_rollback_and_its_undo_lose_no_volume_and_no_history(days_between, metadata):
     house = with_pvc(expireGoneAfter="1d")
-    own = metadata if not days_between else CSI  # a backup records the claim in any case
+    own = metadata if not days_between else CSI  # a backup records the PVC in any case
     house.clouds.found.append(volume(2, metadata=restored(2) | own, created_at=house.clock.now()))
     bind(house, 2)
     run_daily(house, days_between)

@@ -29,7 +29,7 @@ from tests.unit.policy.zones import YEAR, jumps
 CRONS = ("30 2 * * *", "0 */6 * * *", "15 0,2,3 * * *", "45 * * * 0", "*/30 1-3 * * *", "@weekly")
 VOLUMES = tuple(volume_id(number) for number in range(3))
 BATCH = 2
-"""Fewer than there are volumes: a run takes more than one tick."""
+"""Fewer than there are volumes: a run takes more than one reconciliation."""
 
 
 @dataclass

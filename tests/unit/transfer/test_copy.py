@@ -225,7 +225,7 @@ def test_a_plain_one_from_before_the_key_counts_when_that_is_allowed() -> None:
 
 
 def test_what_is_allowed_to_be_plain_is_never_committed_by_us_in_a_bank_with_a_key() -> None:
-    """What was sealed before the key may count; a manifest without a seal is nobody's copy yet."""
+    """What was committed before the key may count; a manifest without a commit record is nobody's copy yet."""
     banks = pair("encrypted", "encrypted")
     target = banks.bank_b(accepts_plain=True)
     target.open()

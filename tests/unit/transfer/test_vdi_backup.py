@@ -125,7 +125,7 @@ def test_an_attempt_by_raw_after_one_by_vdi_stores_the_same() -> None:
 
 
 def test_an_incremental_backup_finds_its_chunks_behind_holes() -> None:
-    """Holes are not asked for: what the base lends must not fall behind. Equal chunks in two places
+    """Holes are not asked for: what the base offers for reuse must not fall behind. Equal chunks in two places
     would show it at once."""
 
     def volume(*mibs: str) -> bytes:

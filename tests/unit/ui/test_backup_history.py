@@ -1,4 +1,4 @@
-"""Tests that the nights of a volume say what the objects prove, and never more."""
+"""Tests that the days of a volume say what the objects prove, and never more."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Barbican's WSGI application with the rig's settings. Its own entry point reads only /etc/barbican."""
+"""Barbican's WSGI application with the test environment's settings. Its own entry point reads only /etc/barbican."""
 
 import os
 

@@ -84,7 +84,7 @@ def _cancel_reservations(other):
 
 
 def a_volume_fails_for_weeks(life):
-    """To save CPU time, the operator runs only on one night of each week."""
+    """To save CPU time, the operator runs only on one day of each week."""
     complete = life.promises.expected("db")
     with _failing_transfers(life, JobFailed("DataCorrupt", "the image has another hash", retryable=False)) as healthy:
         for _ in range(MAX_RUNS_BACK + 1):

@@ -1,4 +1,4 @@
-"""What happens in a life. An act is over at once. A trouble is a generator: it lasts for some nights, while it yields."""
+"""What happens in a life. An act is over at once. A trouble is a generator: it lasts for some days, while it yields."""
 
 import json
 from functools import partial

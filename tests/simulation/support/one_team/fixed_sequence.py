@@ -59,7 +59,7 @@ def _replace_volumes(life):
 
 
 def _lose_the_cluster(life):
-    """The four nights of this event are also enough for the backups of the server's deleted volumes to expire."""
+    """The four days of this event are also enough for the backups of the server's deleted volumes to expire."""
     life.play(0, ["rebuild_with_empty_volumes"])
     life.promises.all_is_well()
 

@@ -1,4 +1,4 @@
-"""Acts that give the claims of `db` other volumes: rollbacks, their undo, and a cluster that is rebuilt from Git."""
+"""Acts that give the PVCs of `db` other volumes: rollbacks, their undo, and a cluster that is rebuilt from Git."""
 
 import json
 from datetime import timedelta
@@ -32,7 +32,7 @@ def run_despite_kills(life, *words):
 
 
 def _rollback(life, wanted, *words):
-    """Gives a command that must swap the volumes of both claims for the `wanted` data, and keep the old ones."""
+    """Gives a command that must replace the volumes of both PVCs with the `wanted` data, and keep the old ones."""
     team, history = life.team, life.site.plane.history
     before = {disk: (disk.volume, team.reclaim_policy(disk)) for disk in team.of("db")}
     team.kept |= {disk.volume.id: disk.volume.content for disk in before}
@@ -67,7 +67,7 @@ def roll_back(life):
 
 
 def fail_to_roll_back(life, backup, words):
-    """The transfer of this backup fails when the other member of the set has long been ready to swap."""
+    """The transfer of this backup fails when the other member of the set has long been ready to switch."""
 
     def state():
         pvcs = [life.kube.get(pvc_path("team", name))["metadata"] for name in PVCS]
@@ -136,7 +136,7 @@ def rebuild_with_reserved_volumes(life):
         done = run_despite_kills(life, "restore", "--all-pvcs", "--bank=main")
     assert done.code == 0, f"rebuild: {done.text}"
     for name in (raw["metadata"]["name"] for raw in json.loads(done.out)["items"]):
-        if name.startswith("copy-"):  # the bank has its backups, but Git has no such claim
+        if name.startswith("copy-"):  # the bank has its backups, but Git has no such PVC
             life.succeeds("cancel", f"restore/{name}")
     life.site.run(life.rng.choice((1, 20 * MINUTE)))
     life.team.sync(fills=life.rng.random() < 0.3)
@@ -168,7 +168,7 @@ def rebuild_with_pvcs_that_name_the_policy(life):
 
 
 def rebuild_with_empty_volumes(life):
-    """Nobody notices for three nights, in which the policy backs up the empty volumes, with its sharpest retention."""
+    """Nobody notices for three days, in which the policy backs up the empty volumes, with its sharpest retention."""
     runs = life.team.complete_sets("db")
     if not runs or not _lose_the_cluster(life, with_volumes=True):
         return False

@@ -1,4 +1,4 @@
-"""`doubt_about` is empty only for a claim of which the bank has no backup."""
+"""`doubt_about` is empty only for a PVC of which the bank has no backup."""
 
 from datetime import timedelta
 from typing import Any

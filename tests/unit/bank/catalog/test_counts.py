@@ -126,7 +126,7 @@ def test_a_damaged_commit_record_is_a_backup_and_an_outage_is_none() -> None:
 
 
 def test_a_look_at_a_slow_store_goes_on_in_the_next_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each read takes a second; a look has 20 for its seals."""
+    """Each read takes a second; a look has 20 for its commit records."""
     monkeypatch.setattr(listing, "READERS", 1)
     store, sizes, clock = MemoryStore(), BackupSizeCache(), FakeClock()
     for number in range(50):

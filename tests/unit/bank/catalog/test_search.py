@@ -29,7 +29,7 @@ OTHER = VolumeId("21111111-2222-4333-8444-555555555555")
 BY_ID = BackupSelector(volume_id=VOLUME)
 BY_NAME = BackupSelector(volume_name="db")
 LATER = NOW + timedelta(days=30)
-"""When it is asked: no backup here claims to be of the future."""
+"""When it is asked: no backup here is dated in the future."""
 
 
 def minute(number: int) -> datetime:
@@ -42,7 +42,7 @@ def backup_id(number: int) -> BackupId:
 
 
 def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = "site-a", **about: Any) -> BackupId:
-    """A sealed backup without any chunk; its snapshot was taken as soon as it was begun."""
+    """A committed backup without any chunk; its snapshot was taken as soon as it was begun."""
     found = backup_id(number)
     description = replace(describe(bytes(CHUNK), 0, found), volume_id=volume, site=site, snapshot_at=minute(number))
     manifest = Manifest(
@@ -360,7 +360,7 @@ def test_so_many_are_verified_and_no_more(store: MemoryStore, monkeypatch: pytes
 
 
 def bank_of_10000() -> MemoryStore:
-    """100 volumes with 100 backups each, in turns; the newest is of volume 99."""
+    """100 volumes with 100 backups each, interleaved; the newest is of volume 99."""
     store = MemoryStore()
     bank_on(store).open()
     store.requests.clear()
@@ -391,8 +391,8 @@ def test_what_it_costs_in_a_bank_of_10000(selector: BackupSelector, manifests_re
     read = [key for verb, key in big.requests if verb == "GET" and key.endswith("/manifest")]
     assert len(read) <= manifests_read
     others = [key for verb, key in big.requests if verb == "GET" and not key.endswith("/manifest")]
-    assert len(others) <= 3, others  # both copies of bank.json and the seal of the one that was chosen
-    # Sites, reports, intents twice; and seals in both copies and tombs: of a first look, and of each range.
+    assert len(others) <= 3, others  # both copies of bank.json and the commit record of the one that was chosen
+    # Sites, reports, intents twice; and commit records in both copies and tombstones: of a first look, and of each range.
     assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + volume_listing.PARALLEL_RANGES)
 
 

@@ -1,4 +1,4 @@
-"""Tests that a claim or a name leads to its newest data across restores, and that nothing newer is left unnamed."""
+"""Tests that a PVC or a name leads to its newest data across restores, and that nothing newer is left unnamed."""
 
 from dataclasses import replace
 

@@ -124,7 +124,7 @@ def test_a_discard_that_crashes_anywhere_is_finished_by_the_next_call() -> None:
 
 
 def _assert_free(store: MemoryStore) -> None:
-    """But for a roll, which the next collection takes away."""
+    """But for a deletion record, which the next garbage collection takes away."""
     left = {key for key in store.objects if "/rolls/" not in key}
     assert left == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
     collect(store, SITE)

@@ -157,7 +157,7 @@ def test_the_intent_pins_the_newest_backup_with_its_volume() -> None:
     bank_on(volume.store).open_session(SITE, BACKUPS[2], VOLUME)
     intent = state.read_intent(volume.store, SITE, BACKUPS[2])
     assert intent == SessionIntent(VOLUME, (BaseRef(SITE, BACKUPS[1], VOLUME),))
-    # What a session has pinned stays, whatever is sealed meanwhile.
+    # What a session has pinned stays, whatever is committed meanwhile.
     volume.back_up(3)
     bank_on(volume.store).open_session(SITE, BACKUPS[2], VOLUME)
     assert state.read_intent(volume.store, SITE, BACKUPS[2]) == intent
@@ -310,7 +310,7 @@ def test_a_missing_or_truncated_chunk_of_the_base_is_stored_anew() -> None:
 
 def test_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain() -> None:
     volume = backed_up()
-    volume.back_up(1)  # borrows the chunk while nobody knows
+    volume.back_up(1)  # reuses the chunk while nobody knows
     volume.store.flip(layout.chunk(SITE, BACKUPS[0], 1, 5), 8 * 45)
     damage = Damage()
     damage.add_chunk(AttemptRef(SITE, BACKUPS[0], 1), 5)
@@ -320,7 +320,7 @@ def test_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain()
     volume.back_up(2)
     assert volume.chunk_puts() == [layout.chunk(SITE, BACKUPS[2], 1, 5)]
     assert volume.read(2) == CONTENT
-    # The report is still there; what healed is lent again.
+    # The report is still there; what healed is reused again.
     volume.store.requests.clear()
     volume.back_up(3)
     assert volume.chunk_puts() == []

@@ -1,4 +1,4 @@
-"""Tests with random contents: restores are equal, seals have all chunks, and late requests do no harm."""
+"""Tests with random contents: restores are equal, commit records have all chunks, and late requests do no harm."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -52,11 +52,11 @@ def test_round_trips_are_identical(content: bytes, part_entries: int) -> None:
     assert volume.chunk_puts() == [key for key in volume.chunk_puts() if BACKUPS[0] in key]
 
 
-# The seal comes last.
+# The commit record comes last.
 
 
 def check_p11(store: MemoryStore) -> int:
-    """Every seal that is OK and not has_tombstone has its manifest and all chunks, right now."""
+    """Every commit record that is OK and not deleted has its manifest and all chunks, right now."""
     whole = 0
     quiet = MemoryStore()
     quiet.objects = store.objects

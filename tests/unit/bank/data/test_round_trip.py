@@ -98,7 +98,7 @@ def test_an_index_part_that_was_lost_stops_the_manifest() -> None:
 
 
 def test_a_late_attempt_at_a_session_that_is_over_says_so_and_stores_no_manifest() -> None:
-    """Found by 2,000 random schedules: another attempt had sealed it, and a collection freed what was
+    """Found by 2,000 random schedules: another attempt had committed it, and a garbage collection freed what was
     the first one's."""
     store = MemoryStore()
     bank = back_up(store, sample("tr"))

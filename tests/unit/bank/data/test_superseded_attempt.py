@@ -124,7 +124,7 @@ def test_other_backups_are_as_they_were_and_it_can_be_deleted() -> None:
 
 
 def test_a_zombie_before_the_commit_record_does_no_harm() -> None:
-    """The seal names whichever is there, and each names chunks that are there."""
+    """The commit record names whichever is there, and each names chunks that are there."""
     store = MemoryStore()
     store.honours_conditions = False
     bank_on(store).open_session(SITE, BACKUP, VOLUME)
@@ -135,7 +135,7 @@ def test_a_zombie_before_the_commit_record_does_no_harm() -> None:
 
 
 def test_a_zombie_while_it_is_committed_is_seen_by_who_commits() -> None:
-    """The worst moment: the seal names what only its second copy holds, put right before the seal."""
+    """The worst moment: the commit record names what only its second copy holds, put right before the commit record."""
     store = MemoryStore()
     store.honours_conditions = False
     bank_on(store).open_session(SITE, BACKUP, VOLUME)

@@ -38,7 +38,7 @@ def run(store: MemoryStore, rules: GcRules = ALL) -> GcReport:
 
 
 def deleted_backup() -> MemoryStore:
-    """OTHER_BACKUP stays; BACKUP has a tomb, and nothing of it was freed yet. Both are a month old."""
+    """OTHER_BACKUP stays; BACKUP has a tombstone, and nothing of it was freed yet. Both are a month old."""
     store = MemoryStore()
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
@@ -48,7 +48,7 @@ def deleted_backup() -> MemoryStore:
 
 
 def deleted_provider() -> MemoryStore:
-    """The same, but OTHER_BACKUP has borrowed the first chunk of BACKUP."""
+    """The same, but OTHER_BACKUP has reused the first chunk of BACKUP."""
     store = MemoryStore()
     write(store, SITE, BACKUP, sample("trt"))
     write(store, SITE, OTHER_BACKUP, sample("tss"), (BaseRef(SITE, BACKUP, VOLUME),))
@@ -58,7 +58,7 @@ def deleted_provider() -> MemoryStore:
 
 
 def of(store: MemoryStore, backup_id: str) -> set[str]:
-    """All of a session but its roll, which stays while it is of use."""
+    """All of a session but its deletion record, which stays while it is of use."""
     return {key for key in store.objects if backup_id in key and "/rolls/" not in key}
 
 
@@ -152,7 +152,7 @@ def test_a_pin_that_can_not_be_read_may_be_of_any_backup() -> None:
 
 
 def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
-    """The roll of the deletion waits for a session that never became a backup."""
+    """The deletion record of the deletion waits for a session that never became a backup."""
     store = MemoryStore()
     bank = back_up(store, CONTENT)
     bank.open_session(SITE, OTHER_BACKUP, VOLUME)
@@ -289,7 +289,7 @@ def base_ref():  # type: ignore[no-untyped-def]
 
 
 def test_a_pinned_backup_without_any_chunk_goes_when_its_reader_has_ended() -> None:
-    """The deletion of another one had taken the roll away that frees it."""
+    """The deletion of another one had taken the deletion record away that frees it."""
     store = MemoryStore()
     bank, reader = back_up(store, sample("zz")), bank_on(store, "site-b")
     back_up(store, sample("zz"), backup_id=OTHER_BACKUP)

@@ -91,7 +91,7 @@ def test_a_base_that_was_deleted_and_collected_leaves_what_was_reused() -> None:
     assert report.refusal is None
     assert read_all(store, bank.keys, backup_id=OTHER_BACKUP) == CHANGED
     assert not bank.observe(SITE, BACKUP).manifest
-    # Both data keys stay: borrowed chunks are under the first one.
+    # Both data keys stay: reused chunks are under the first one.
     assert len(data_key_rows(store)) == 2
 
 
@@ -111,7 +111,7 @@ def test_without_a_key_nothing_is_collected() -> None:
 
 
 def test_a_lost_data_key_is_no_damage_and_nobody_is_told_to_delete() -> None:
-    """All is whole once `keys/` is back, from a copy or from versions of the store."""
+    """All is intact once `keys/` is back, from a copy or from versions of the store."""
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     back_up(store, CHANGED, backup_id=OTHER_BACKUP, keks=[KEK])

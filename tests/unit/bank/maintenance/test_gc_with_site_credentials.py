@@ -15,7 +15,7 @@ RULES = GcRules(max_delete_percent=100)
 
 
 def bank_of_two() -> MemoryStore:
-    """Of each site: a backup that is there, one with a tomb, and two sessions that died half written."""
+    """Of each site: a backup that is there, one with a tombstone, and two sessions that died half written."""
     store = MemoryStore()
     for site in ("site-a", "site-b"):
         for backup in (BACKUP, OTHER_BACKUP):
@@ -38,7 +38,7 @@ def of(store: MemoryStore, site: str) -> dict[str, bytes]:
 
 
 def collected(store: MemoryStore, site: str) -> GcReport:
-    """The first report of two: what one collection ends, another one frees a month later."""
+    """The first report of two: what one garbage collection ends, another one frees a month later."""
     reports = []
     for _ in range(2):
         reports.append(collect(SiteStore(store, site), site, rules=RULES))

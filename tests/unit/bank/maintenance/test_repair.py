@@ -207,7 +207,7 @@ def test_a_backup_is_listed_while_one_copy_of_its_commit_record_is_there(store: 
 
 
 def test_the_commit_record_of_another_backup_in_the_place_of_its_own_is_found(store: MemoryStore) -> None:
-    """A seal does not say whose it is. The second copy is right, and a restore goes on by it."""
+    """A commit record does not say whose it is. The second copy is right, and a restore goes on by it."""
     other = BACKUPS[3]
     back_up(store, sample("tt"), backup_id=other)
     whole = dict(store.objects)
@@ -218,7 +218,7 @@ def test_the_commit_record_of_another_backup_in_the_place_of_its_own_is_found(st
 
 
 def test_the_tombstone_of_another_backup_does_not_move_a_session_to_its_volume() -> None:
-    """Else repair writes a roll that the next collection takes away, again and again."""
+    """Else repair writes a deletion record that the next garbage collection takes away, again and again."""
     store = MemoryStore()
     volume = Volume(CONTENT, store=store)
     for number in range(2):
@@ -233,7 +233,7 @@ def test_the_tombstone_of_another_backup_does_not_move_a_session_to_its_volume()
 
 
 def test_backups_that_have_lost_their_commit_records_and_a_deletion_record_are_mended_at_once() -> None:
-    """Whether one may be sealed is judged by the rolls: these come first, also where nothing is written."""
+    """Whether one may be committed is judged by the deletion records: these come first, also where nothing is written."""
     store = MemoryStore()
     volume = Volume(CONTENT, store=store)
     for number in range(3):

@@ -249,7 +249,7 @@ def test_without_a_key_nothing_is_read_and_nothing_plain_is_added() -> None:
         for part in (A.id, B.id, "keySecretRef"):
             assert part in str(raised.value)
     assert not list(store.list_keys(layout.folder("site-a", "intents")))
-    # Looking at seals and deleting need no key.
+    # Looking at commit records and deleting need no key.
     assert plain.observe("site-a", BACKUP).committed
     plain.delete("site-a", BACKUP)
     assert not plain.observe("site-a", BACKUP).committed or plain.observe("site-a", BACKUP).has_tombstone

@@ -1,4 +1,4 @@
-"""Tests that a backup has the lock that it claims, whatever came before it."""
+"""Tests that a backup has the lock that it states, whatever came before it."""
 
 import math
 import random
@@ -42,7 +42,7 @@ def new_site(**options):
 
 
 def lacking(site, backup_id):
-    """The objects whose present bytes have no version with what the seal claims."""
+    """The objects whose present bytes have no version with what the commit record states."""
     wanted, kept = site.pvc(backup_id).retention, site.store.kept
     return {
         key

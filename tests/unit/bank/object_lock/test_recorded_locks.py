@@ -1,4 +1,4 @@
-"""Tests the claims that rest on earlier work: of a late seal, of a second attempt, and in a bank that was moved."""
+"""Tests the recorded locks that rest on earlier work: of a late commit record, of a second attempt, and in a bank that was moved."""
 
 import math
 from contextlib import suppress

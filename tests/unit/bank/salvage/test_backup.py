@@ -32,7 +32,7 @@ DATA = (0, 1, 2, 3, 4, 5, 6, 7, 64, LAST)
 
 @cache
 def history(is_encrypted):
-    """After the first night there are only packs and block hashes. The tenth one merges."""
+    """After the first day there are only packs and block hashes. The tenth one merges."""
     rng = random.Random(1)
     volume = database(rng, LAST + 1, is_encrypted=is_encrypted)
     volume.write(8 * CHUNK, bytes(56 * CHUNK))

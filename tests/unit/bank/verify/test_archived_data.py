@@ -25,7 +25,7 @@ FIRST, SECOND, OTHER = numbered(1), numbered(2), numbered(3)
 
 @pytest.fixture
 def server() -> Iterator[S3Server]:
-    """SECOND has borrowed from FIRST, which was deleted; so was OTHER, of another volume."""
+    """SECOND has reused chunks of FIRST, which was deleted; so was OTHER, of another volume."""
     whole = WholeBank()
     whole.back_up(PARIS, FIRST, DISK, "abcd")
     whole.back_up(PARIS, SECOND, DISK, "abcX")

@@ -196,7 +196,7 @@ def test_a_check_that_could_not_read_a_manifest_forgets_nothing(store: MemorySto
 
 @pytest.mark.parametrize("which", ["first", "second"])
 def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemoryStore, which: str) -> None:
-    """Otherwise the next incremental borrows a chunk that is known to be bad, and cannot be restored."""
+    """Otherwise the next incremental reuses a chunk that is known to be bad, and cannot be restored."""
     store.flip(chunk(2), 400)
     check(store)
     [report] = reports(store)
@@ -208,7 +208,7 @@ def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemorySto
 
 
 def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> None:
-    """While it is there nothing is borrowed; what it told must be known again before it goes."""
+    """While it is there nothing is reused; what it told must be known again before it goes."""
     store.flip(chunk(2), 400)
     check(store)
     [damaged] = reports(store)
@@ -222,7 +222,7 @@ def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> 
 
 @pytest.mark.parametrize("lost", ["seal", "tomb"])
 def test_a_note_stays_while_anything_may_need_the_chunk(store: MemoryStore, lost: str) -> None:
-    """A lost seal is no deletion; and a deleted backup's chunk may still be lent as long as it is there."""
+    """A lost commit record is no deletion; and a deleted backup's chunk may still be reused as long as it is there."""
     store.flip(chunk(2), 400)
     check(store)
     if lost == "seal":
@@ -362,7 +362,7 @@ def test_what_to_check_can_be_chosen(store: MemoryStore) -> None:
 
 
 class Meeting(MemoryStore):
-    """Returns the seal of a backup only when those of all others are asked for at the same moment."""
+    """Returns the commit record of a backup only when those of all others are asked for at the same moment."""
 
     def __init__(self, backups: int) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Tests that chunks which are listed, but cannot be read, are neither called ok nor borrowed."""
+"""Tests that chunks which are listed, but cannot be read, are neither called ok nor reused."""
 
 from dataclasses import replace
 

@@ -91,7 +91,7 @@ def spoil_pin(bank: S3Server) -> None:
 
 
 def half_written(bank: S3Server) -> None:
-    """Its operator died between manifest and seal, three days ago."""
+    """Its operator died between manifest and commit record, three days ago."""
     other, now = BACKUPS[9], bank.store.now
     bank.store.now = now - timedelta(days=3)
     opened = bank_on(bank.store)
@@ -163,7 +163,7 @@ def test_delete_works_on_whatever_is_left(bank: S3Server, capsys: pytest.Capture
     code, said = command(capsys, "delete", gone, "--yes")
     assert (code, "is not a complete backup" in said) == (0, True)
     assert command(capsys, "gc", "--run", "--max-delete-percent", "100") == (0, ANY)
-    # Of a backup that is known by a roll alone its chunks are lost, too, and others had borrowed them.
+    # Of a backup that is known by a deletion record alone its chunks are lost, too, and others had reused them.
     assert command(capsys, "export", BACKUPS[2], "last.raw")[0] == (65 if left == "/rolls/" else 0)
 
 

@@ -234,7 +234,7 @@ def test_the_table_has_every_command():
 
 
 def cases():
-    """Each command with each loss. The sample has each command once, and the losses take turns."""
+    """Each command with each loss. The sample has each command once, and the losses alternate."""
     for (name, row), first in zip(ROWS.items(), cycle(LOSSES)):
         yield pytest.param(name, [first], id=f"{name}, {first}")
         others = [each for each in LOSSES if each != first]

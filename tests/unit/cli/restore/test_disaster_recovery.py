@@ -1,4 +1,4 @@
-"""`restore --all-pvcs` lets the sync begin only if no claim is missed, and each has the data that was asked for."""
+"""`restore --all-pvcs` lets the sync begin only if no PVC is missed, and each has the data that was asked for."""
 
 import json
 import threading
@@ -28,7 +28,7 @@ class TwoNamespaces(FakeKube):
 
 
 class Rebuilt:
-    """The bank `main` of namespace team has the claim `data`, for which a volume of one hour ago is reserved."""
+    """The bank `main` of namespace team has the PVC `data`, for which a volume of one hour ago is reserved."""
 
     def __init__(self):
         self.kube = TwoNamespaces()

@@ -1,4 +1,4 @@
-"""Which claims a command means, and which run it takes their backups from."""
+"""Which PVCs a command means, and which run it takes their backups from."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -246,7 +246,7 @@ def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     assert (told["backups"], told["recoveryPoints"], told["leftOut"]) == (10_000, 250, 9_750)
     verbs = Counter(verb for verb, key in house.store.requests if key != layout.BANK)
     slices = 2
-    # Sites and reports; and in each range seals in both copies, and tombs.
+    # Sites and reports; and in each range commit records in both copies, and tombstones.
     assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + volume_listing.PARALLEL_RANGES))}
     assert Counter(verb for verb, _ in house.api.requests) == {"LIST": slices, "POST": 250, "PATCH": 250}
 
@@ -348,7 +348,7 @@ def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
         house.store.requests.clear()
         house.sync()
         gets = [key for verb, key in house.store.requests if verb == "GET" and "seals" in key]
-        # An unreadable seal is asked for in both copies.
+        # An unreadable commit record is asked for in both copies.
         gets = [key for key in gets if "/second/" not in key]
         assert len(gets) == module.MAX_UNREADABLE_RETRIES
         looked |= set(gets)

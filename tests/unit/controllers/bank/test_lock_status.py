@@ -1,4 +1,4 @@
-"""Statuses show the lock that a seal claims, and a BackupBank with `at` marks and deletes nothing."""
+"""Statuses show the lock that a commit record states, and a BackupBank with `at` marks and deletes nothing."""
 
 from datetime import timedelta
 from types import SimpleNamespace

@@ -208,7 +208,7 @@ def test_we_sign_as_our_cluster_or_as_the_backup_bank(answers: list[Any], signed
 
 
 class ForEver(CatalogSync):
-    """A catalogue that always has work, of which only its turns are counted."""
+    """A catalogue that always has work, of which only its calls are counted."""
 
     def __init__(self, sequence: list[str], due: float | None) -> None:
         self._sequence, self._due = sequence, due
@@ -233,7 +233,7 @@ def test_a_look_keeps_what_is_told_of_copies() -> None:
 
 
 def test_a_full_store_is_maintained() -> None:
-    """That is what makes room."""
+    """That is what makes space."""
     house, taken = ValidatedBank(replace(FOUND, full="the store is full")), list[str]()
     house.run()
     house.clock.advance(-299)

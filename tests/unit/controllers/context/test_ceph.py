@@ -39,7 +39,7 @@ class TlsCloud(servers.ScriptedCloud):
 
 
 class CephClouds:
-    """The cloud that the administrator trusts, and another one without TLS that claims the same project."""
+    """The cloud that the administrator trusts, and another one without TLS that states the same project."""
 
     def __init__(self, folder: Path, at_end: ExitStack) -> None:
         self.trusted, self.other = (

@@ -93,7 +93,7 @@ class NamespaceWithBackup:
         return {"p-1": (self.clients.cinder, self.clients.glance)} if self.has_secrets else {}
 
     def run(self, until: str = "", seconds: float = 7200) -> None:
-        """Ticks until the object is gone, rests, or is in this phase."""
+        """Reconciliations until the object is gone, rests, or is in this phase."""
         end = self.clock.now().timestamp() + seconds
         while (raw := self.kube.get(PATH)) is not None and self.clock.now().timestamp() < end:
             if until and raw.get("status", {}).get("phase") == until:

@@ -60,7 +60,7 @@ LABELS = {"app": "db"}
 
 
 class Reader:
-    """The claims of PolicyOperator, read by a clock of the test's own."""
+    """The PVCs of PolicyOperator, read by a clock of the test's own."""
 
     def __init__(self, pvcs: int) -> None:
         self.house = PolicyOperator()

@@ -111,7 +111,7 @@ class PolicyOperator:
         return self.runs.reconcile(key_of(raw), raw)
 
     def settle(self, reconciliations: int = 50) -> None:
-        """Tick until it rests."""
+        """Reconciliation until it rests."""
         for _ in range(reconciliations):
             there = {key_of(raw) for raw in [*self.children(), *self.drills()]}
             for key in (self.inventory.keys() | self.inventory.unreported_keys()) - there:

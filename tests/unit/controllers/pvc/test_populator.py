@@ -1,4 +1,4 @@
-"""Tests how claims that name a policy get their restores."""
+"""Tests how PVCs that name a policy get their restores."""
 
 import pytest
 
@@ -224,7 +224,7 @@ def test_another_restore_of_the_pvc_comes_first(team, phase):
     team.pvc()
     assert team.react() == ["WaitingForRestore"] and team.seconds
     if phase == "Completed":
-        team.kube.merge_patch(DATA, {"spec": {"volumeName": "restored-1"}})  # the watch of claims is late
+        team.kube.merge_patch(DATA, {"spec": {"volumeName": "restored-1"}})  # the watch of PVCs is late
     team.end(phase, "Any", f"{RESTORES}/rollback")
     assert team.reconcile() == (["Filling"] if phase == "Failed" else [])
 

@@ -1,4 +1,4 @@
-"""Tests when a VolumeBackup or VolumeRestore gets a tick, and when it is left alone."""
+"""Tests when a VolumeBackup or VolumeRestore gets a reconciliation, and when it is left alone."""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace

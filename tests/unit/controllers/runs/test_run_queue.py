@@ -1,4 +1,4 @@
-"""Tests that nothing is created in the cloud before there is room for it, and that the oldest object comes first."""
+"""Tests that nothing is created in the cloud before there is space for it, and that the oldest object comes first."""
 
 from collections import defaultdict
 from collections.abc import Callable
@@ -22,7 +22,7 @@ SPEC: Any = BACKUP["spec"]
 
 
 class QueueingOperator(NamespaceWithBackup):
-    """An operator with two transfer slots. Waiting objects get a tick only when they are woken."""
+    """An operator with two transfer slots. Waiting objects get a reconciliation only when they are woken."""
 
     def __init__(self, backups: int) -> None:
         self.keys: list[Key] = []

@@ -45,7 +45,7 @@ CAUSES = {
 
 
 def reconciliations(house, hours, poll_seconds=120):
-    """Yields the object after each tick."""
+    """Yields the object after each reconciliation."""
     end = house.clock.now() + timedelta(hours=hours)
     while house.clock.now() < end:
         raw = house.kube.get(PATH)

@@ -1,4 +1,4 @@
-"""What a StorageClass, a PersistentVolume and a claim pass on to their successors."""
+"""What a StorageClass, a PersistentVolume and a PVC pass on to their successors."""
 
 from cinderbank.kube.pvc.client import persistent_volume_body, persistent_volume_facts, pvc_body, pvc_facts
 from cinderbank.kube.pvc.driver_options import class_facts

@@ -1,4 +1,4 @@
-"""Tests the watch of claims. tests/integration/test_populator.py has a real API server."""
+"""Tests the watch of PVCs. tests/integration/test_populator.py has a real API server."""
 
 import gc
 import logging
@@ -27,7 +27,7 @@ def pvc(number, **spec):
 
 
 class PvcApiServer:
-    """Has `count` claims at the version 100, of which only the first is not bound."""
+    """Has `count` PVCs at the version 100, of which only the first is not bound."""
 
     def __init__(self, count=1):
         self.count, self.requests, self.events, self.error = count, [], [], None

@@ -1,4 +1,4 @@
-"""Tests which labels and annotations of a claim are kept, and their form in a bank."""
+"""Tests which labels and annotations of a PVC are kept, and their form in a bank."""
 
 import json
 

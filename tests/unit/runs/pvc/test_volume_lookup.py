@@ -61,7 +61,7 @@ def test_what_leads_to_no_volume(
     "of_somebody_else", [{"pvc_uid": "another"}, {"pvc_namespace": "bank"}, {"pvc_name": "vault"}, {"pvc_uid": ""}]
 )
 def test_a_volume_of_another_pvc_is_not_believed_and_nothing_of_it_is_told(of_somebody_else: dict[str, str]) -> None:
-    """Whoever may make a claim may write any volumeName into it, and say that it is bound."""
+    """Whoever may make a PVC may write any volumeName into it, and say that it is bound."""
     strange = replace(VOLUME, driver="secret.example.org", **of_somebody_else)
     problem = source_pvc_error("db", PVC, strange)
     assert problem is not None and problem.reason == "ClaimNotBound"
