@@ -192,7 +192,7 @@ class DivergenceStatus(ApiModel):
 
 
 def summarize_divergence(found: DivergenceStatus, maximum: int) -> str:
-    """Return a message with the state of each side for the first `most` PVCs."""
+    """Return a message with the state of each side for the first `maximum` PVCs."""
     parts = [f"the volumes of {format_count(found.count, 'PVC')} were backed up in two places"]
     parts += (f"PVC {each.name}: {each.message}" for each in found.pvcs[:maximum])
     return ". ".join(parts)

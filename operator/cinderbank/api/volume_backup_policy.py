@@ -245,7 +245,7 @@ class VolumeBackupPolicyStatus(ApiModel):
             return cls.read({key: value for key, value in values.items() if key not in unreadable}, "status")
 
     def remembering(self, schedule_state: ScheduleState) -> VolumeBackupPolicyStatus:
-        """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
+        """Return a copy with the fields of `schedule_state`, which must survive a restart. `to` reads it back."""
         run = None if schedule_state.run is None else ActiveRunStatus.model_validate(schedule_state.run)
         values = self.values_of(schedule_state)
         return self.model_copy(update={**values, "run": run})

@@ -20,7 +20,7 @@ def is_in_future(at: datetime, now: datetime) -> bool:
 
 
 def with_plausible_times(children: Iterable[PolicyBackup], now: datetime) -> tuple[PolicyBackup, ...]:
-    """Return the backups or drills with corrected times. `Child.as_recorded` gives the original of each."""
+    """Return the backups or drills with corrected times. `PolicyBackup.as_recorded` gives the original of each."""
     recorded = tuple(children)
     return tuple(_corrected(each, recorded, now) for each in recorded)
 

@@ -2,7 +2,7 @@
 
 The rules decide on a step. Its method `perform` then has at most one effect outside of the operator.
 
-`intent` is the name under which `Memory.intents` records that the step was begun. A `durable` intent is written to the
+`intent` is the name under which `RunState.intents` records that the step was begun. A `durable` intent is written to the
 object, with its optimistic lock, before the effect. Creates need that: Cinder and Glance have no idempotency token, so
 a resource whose response was lost has to be searched for. Other intents are written afterwards. They limit and count
 repeated actions.
@@ -146,7 +146,7 @@ class Step(ABC):
 
 
 class Effect(Step):
-    """A step that needs the cloud or the bank, so it waits until `Memory.next_try_at`."""
+    """A step that needs the cloud or the bank, so it waits until `RunState.next_try_at`."""
 
     __slots__ = ()
     ends_when_gone: ClassVar[bool] = False

@@ -1,16 +1,20 @@
-"""Every field of a run's state survives in the status. They are copied by name, which no type checker sees."""
+"""Every field of a status survives under its stored name, and so does a run's state. No type checker sees these names."""
 
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, is_dataclass
 from datetime import UTC, datetime
 from enum import Enum
+from pathlib import Path
 from types import NoneType, UnionType
 from typing import Annotated, Union, get_args, get_origin, get_type_hints
 
 import pytest
+import yaml
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
@@ -33,6 +37,8 @@ NOT_STORED = {
     *(f"ChunkPresence.{name}" for name in ("problem_reason", "cause")),
 }
 """Fields that only an observation has."""
+CRDS = Path(__file__).parents[3] / "crds"
+TEXTS = (*SAMPLES[str], "ab" * 32, "11111111-1111-4111-8111-111111111111", "1h", "")
 
 
 def model_in(annotation):
@@ -83,6 +89,48 @@ def with_every_field(kind, model):
 
 def as_stored(status):
     return json.loads(json.dumps(status.dump()))
+
+
+def status_schema(resource):
+    crd = yaml.load((CRDS / f"{resource.crd_name}.yaml").read_text(), getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+    return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]
+
+
+def with_every_property(schema):
+    """Returns JSON that has all that this schema of a CRD declares."""
+    match schema:
+        case {"enum": values}:
+            return values[-1]
+        case {"properties": properties}:
+            return {name: with_every_property(each) for name, each in properties.items()}
+        case {"type": "object"}:
+            return {"key": with_every_property(schema["additionalProperties"])}
+        case {"type": "array"}:
+            return [with_every_property(schema["items"])] * max(1, schema.get("minItems", 1))
+        case {"type": "boolean"}:
+            return True
+        case {"type": "integer" | "number"}:
+            return min(max(3, schema.get("minimum", 0)), schema.get("maximum", 1 << 60))
+        case {"format": "date-time"}:
+            return "2026-11-22T20:00:00Z"
+    lengths = range(schema.get("minLength", 0), schema.get("maxLength", 100) + 1)
+    usable = [each for each in TEXTS if len(each) in lengths and re.search(schema.get("pattern", ""), each)]
+    assert usable, f"TEXTS has no valid value for {schema}"
+    return usable[0]
+
+
+@pytest.mark.parametrize("resource", ALL_RESOURCES, ids=lambda each: each.kind)
+def test_every_field_of_a_crd_survives_under_its_stored_name(resource):
+    stored = with_every_property(status_schema(resource))
+    assert as_stored(resource.status.read(stored, "status")) == stored
+
+
+def test_the_state_of_a_rollback_has_the_names_that_releases_have_stored():
+    state = with_every_field(VolumeRestoreStatus.state_class, VolumeRestoreStatus)
+    stored = as_stored(VolumeRestoreStatus.of(state, REPORT, None, 1, NOW))
+    assert stored["persistentVolumeClaim"]["name"] == state.pvc.name
+    assert stored["swap"]["claimUID"] == state.rollback.pvc_uid
+    assert stored["swap"]["claimFields"] == state.rollback.pvc_fields
 
 
 @pytest.mark.parametrize("status", [VolumeBackupStatus, VolumeRestoreStatus])

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
+from cinderbank.facts import Device, JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs.job import (
     CHECK,
     FAILURE_ADAPTER,
@@ -66,6 +66,13 @@ def test_jobs_round_trip(request_: Request, tmp_path: Path) -> None:
     job = Job(request=request_, access=ACCESS)
     path = tmp_path / "job.json"
     path.write_text(job.model_dump_json())
+    assert load_job(path) == job
+
+
+def test_the_pvc_of_a_device_keeps_its_key_in_the_job_file(tmp_path: Path) -> None:
+    job = Job(request=RestoreTransfer(SITE, BACKUP, 2, Device(VOLUME, "data", 4), 4), access=ACCESS)
+    (path := tmp_path / "job.json").write_text(job.model_dump_json())
+    assert json.loads(path.read_text())["request"]["target"]["claim"] == "data"
     assert load_job(path) == job
 
 

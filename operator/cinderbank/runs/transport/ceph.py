@@ -1,6 +1,6 @@
 """Chooses the Ceph transport, and gives it up.
 
-Only the job connects to Ceph. If it cannot use the image, `Memory.no_ceph` says why, and the transport is chosen again:
+Only the job connects to Ceph. If it cannot use the image, `RunState.no_ceph` says why, and the transport is chosen again:
 Auto continues with Device or Glance, and Ceph fails. The keys are requested again before each job, because others may
 have written the status that says Ceph. A job that is running keeps its key.
 """

@@ -3,7 +3,7 @@
     volume ─► (into the project of the nodes) ─► PVC and PersistentVolume ─► Job ─► delete all three ─► detached
 
 The volume is the temporary one of a backup, or the new one of a restore; never the user's own. If it cannot be attached,
-`Memory.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails (see
+`RunState.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails (see
 docs/adr/0019-devices.md).
 """
 

@@ -10,7 +10,7 @@ A transport is one module of the same name in each of these packages. The last t
 | transfer/transport/ | a `JobTransport`, which moves the data |
 
 The first transport of a registry that accepts a backup or restore is chosen. One that gives up records why and resets
-`Memory.transport`, so that the next one is chosen. Glance comes last, and never declines.
+`RunState.transport`, so that the next one is chosen. Glance comes last, and never declines.
 """
 
 from collections.abc import Sequence
