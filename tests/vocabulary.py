@@ -1,6 +1,7 @@
-"""Refuses retired words in the names and the prose of the source and the manual: `python -m tests.vocabulary`.
+"""Refuses retired words in the names and the prose of the source, the tests and the manual: `python -m tests.vocabulary`.
 
-Text in backticks and code blocks is exempt, so that prose can cite a name in the code or a stored key.
+Text in backticks and code blocks is exempt, so that prose can cite a stored key. Strings are exempt too: a field
+whose stored name has a retired word gets that name as its alias.
 """
 
 import ast
@@ -12,7 +13,8 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
-KEPT_NAMES = ROOT / "tests/releases/kept_names.list"
+EXEMPT = ("tests/vocabulary.py", "tests/environment/openstack/drivers/")
+"""This file lists the words. The drivers run inside OpenStack, whose settings name their modules."""
 GENERATED_PAGE = "custom-resources.md"
 """Its prose is checked in the docstrings from which it is generated. It also lists released column titles."""
 RETIRED = {
@@ -69,6 +71,11 @@ def defined_names(node, scope=()):
     for child in ast.iter_child_nodes(node):
         inner = scope
         match child:
+            case ast.ClassDef(name=name, bases=[ast.Name(id="TypedDict")]):  # its fields are keys of JSON
+                yield child.lineno, (*scope, name)
+                continue
+            case ast.FunctionDef(name=name) if name.startswith("pytest_"):  # pytest names its hooks
+                inner = (*scope, name)
             case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
                 yield child.lineno, (inner := (*scope, name))
             case ast.arg(arg=name) | ast.Name(id=name, ctx=ast.Store()) | ast.alias(asname=str(name)):
@@ -99,26 +106,22 @@ def prose_of_source(source, tree):
         yield from ((each.string, each.start[0]) for each in tokens if each.type == tokenize.COMMENT)
 
 
-def findings(root, kept_names):
-    """Yields a message for each use of a retired word, and for each entry of `kept_names` that is not needed."""
-    package, unused = root / "operator/cinderbank", set(kept_names)
+def findings(root):
+    """Yields a message for each use of a retired word."""
     pages = [*root.glob("*.md"), *root.glob("docs/*.md"), *root.glob("docs/reference/*.md")]
     pages += root.glob("docs/adr/bank-format.md")
     found = {path: list(retired_in_prose(path.read_text())) for path in pages if path.name != GENERATED_PAGE}
-    for path in package.rglob("*.py"):
-        module = path.relative_to(package)
+    for path in (*root.glob("operator/**/*.py"), *root.glob("tests/**/*.py")):
+        if str(path.relative_to(root)).startswith(EXEMPT):
+            continue
         tree = ast.parse(source := path.read_text())
-        names = list(retired_in_names(tree))
-        unused -= {f"{module} {name}" for _, name, _ in names}
-        found[path] = [each for each in names if f"{module} {each[1]}" not in kept_names]
+        found[path] = list(retired_in_names(tree))
         found[path] += retired_in_prose(path.stem.replace("_", " "))
         found[path] += [each for prose in prose_of_source(source, tree) for each in retired_in_prose(*prose)]
     for path in sorted(found):
         for line, word, replacement in sorted(set(found[path])):
             yield f'{path.relative_to(root)}:{line}: "{word}" has a retired word; write: {replacement}'
-    yield from (f'{KEPT_NAMES.name}: "{each}" does not exist; update or remove the entry' for each in sorted(unused))
 
 
 if __name__ == "__main__":
-    kept = {line for line in KEPT_NAMES.read_text().splitlines() if not line.startswith("#")}
-    sys.exit("\n".join(findings(ROOT, kept)) or 0)
+    sys.exit("\n".join(findings(ROOT)) or 0)

@@ -26,7 +26,7 @@ class EnvironmentIsDown(Exception):
 
 
 class RealEnvironment:
-    """The test environment of one clone. `Rig.open()` for a test environment that is up; `Rig.make()` begins one."""
+    """The test environment of one clone. `open` returns one that is up, and `make` begins one."""
 
     def __init__(self, state: Path, chosen: ports.Ports, parts: Sequence[Part]) -> None:
         self.state = state

@@ -5,10 +5,10 @@ import pytest
 from tests.vocabulary import findings
 
 
-def lint(root, text, name="operator/cinderbank/module.py", kept=()):
+def lint(root, text, name="operator/cinderbank/module.py"):
     (root / name).parent.mkdir(parents=True)
     (root / name).write_text(text)
-    return list(findings(root, kept))
+    return list(findings(root))
 
 
 @pytest.mark.parametrize(
@@ -48,8 +48,7 @@ def test_a_page_is_checked_outside_its_code_blocks(tmp_path):
     assert message.endswith("PVC")
 
 
-def test_a_kept_name_is_exempt_only_in_its_place(tmp_path):
-    kept = {"module.py old.claim", "module.py gone.claim"}
-    new, gone = lint(tmp_path, "def old(claim): ...\ndef new(claim): ...", kept=kept)
-    assert "new.claim" in new
-    assert "gone.claim" in gone
+def test_a_test_is_checked_except_for_the_names_that_others_choose(tmp_path):
+    source = "class Row(TypedDict):\n  claim: str\ndef pytest_collection_finish(): ...\ndef test_a_claim(): ..."
+    [message] = lint(tmp_path, source, "tests/conftest.py")
+    assert message.startswith("tests/conftest.py:4:")

@@ -271,7 +271,7 @@ def test_a_lost_chunk_fails_its_files_and_no_others(tree, folder, tmp_path):
 
 @pytest.fixture
 def user(tree):
-    """Runs commands as nobody, in a folder with a bank file. The bank has a writer marker whose host name changed a minute ago."""
+    """Runs commands as nobody, in a folder with a bank file. The bank has a PVC whose host name changed a minute ago."""
     store, now = MemoryStore(), datetime.now(UTC)
     with tempfile.TemporaryDirectory() as name, serving(store) as server:
         home, tags = Path(name), {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}
