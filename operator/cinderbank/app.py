@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from cinderbank.address_filter import LOOPBACK_NETWORKS, deny_networks
 from cinderbank.api.volume_restore import has_ranges_as_objects
 from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
@@ -80,7 +79,8 @@ from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
 from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.probes import ProbeServer
-from cinderbank.process import SystemClock, UlidGenerator, private_folder
+from cinderbank.system.address_filter import LOOPBACK_NETWORKS, deny_networks
+from cinderbank.system.process import SystemClock, UlidGenerator, private_folder
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-from cinderbank.docstrings import field_docstrings
-from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
+from cinderbank.text.docstrings import field_docstrings
+from cinderbank.text.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 
 ENV_PREFIX = "CINDERBANK_"
 

@@ -34,9 +34,9 @@ from pydantic_core import PydanticCustomError
 from pydantic_core.core_schema import CoreSchema, no_info_after_validator_function
 
 from cinderbank import facts
-from cinderbank.docstrings import inherit_docstrings
-from cinderbank.durations import read_duration
 from cinderbank.errors import BrokenInvariant, InvalidSpec
+from cinderbank.text.docstrings import inherit_docstrings
+from cinderbank.text.durations import read_duration
 
 CEL_RULES_KEY = "x-kubernetes-validations"
 

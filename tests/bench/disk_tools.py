@@ -24,10 +24,10 @@ from cinderbank.facts import BackupId, Device, VolumeFacts
 from cinderbank.jobs.job import Job, JobAccess, Request
 from cinderbank.jobs.processes import TUNING_ENV
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock, UlidGenerator
 from tests.bench import names, shell
 from tests.bench.local_store import LocalStore
 from tests.bench.own_transfer import SITE, VOLUME

@@ -27,9 +27,9 @@ from cinderbank.bank.object_lock.locks import LockSetting, index_parts, named_ob
 from cinderbank.bank.store.interface import run_parallel
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import BackupId
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock, UlidGenerator
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.bench import names

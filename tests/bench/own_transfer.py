@@ -15,10 +15,10 @@ from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.jobs.processes import MALLOC_ENV
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock, UlidGenerator
 from tests.bench.cinderbank_job import remove_all
 from tests.bench.names import OWN, OWN_ENCRYPTED
 from tests.bench.tools import Source, Target

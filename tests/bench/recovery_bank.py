@@ -11,7 +11,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.facts import GIB, ImageFacts, VolumeFacts
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.process import SystemClock, UlidGenerator
+from cinderbank.system.process import SystemClock, UlidGenerator
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.bench.cluster_site import KEY, NAME, PREFIX, SITE, STORAGE_CLASS, Pvc

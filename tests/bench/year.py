@@ -20,7 +20,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.facts import BackupId
 from cinderbank.jobs.processes import TUNING_ENV
-from cinderbank.process import SystemClock, UlidGenerator
+from cinderbank.system.process import SystemClock, UlidGenerator
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore

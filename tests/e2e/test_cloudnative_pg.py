@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_pvcs import bound, driver, pvc_manifest  # noqa: F401  a fixture
 from tests.fixtures import runbook

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from cinderbank.api.suspension import annotated_site
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, unique, wait_for_pvcs
 from tests.e2e.test_pvcs import STORAGE_CLASS, pvc_manifest
 from tests.e2e.without_nodes import (

@@ -3,7 +3,6 @@
 from dataclasses import fields
 from typing import Any
 
-from cinderbank.cache import Cache
 from cinderbank.controllers.context.clients import Context, DeviceSettings
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.protection_reports import ProtectionReports
@@ -11,6 +10,7 @@ from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.work_queue import RunQueue
+from cinderbank.system.cache import Cache
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 

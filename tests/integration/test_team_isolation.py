@@ -12,8 +12,8 @@ import pytest
 from cinderbank import cli
 from cinderbank.api.view import AnyKind
 from cinderbank.kube.paths import kind_path
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.text.mappings import deep_merge
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import GROUP, Namespace, Refused, secret
 from tests.fixtures.site import OPERATOR_NAMESPACE, ROOT

@@ -25,9 +25,9 @@ from cinderbank.bank.store.interface import ListingRow
 from cinderbank.controllers.bank.recovery_points import CatalogSync
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import BACKUP_BANK, Key
-from cinderbank.process import SystemClock
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock
 from tests.environment.real_environment import RealEnvironment
 from tests.fakes.context import FakeContext
 from tests.fakes.many_backups import commit_one, numbered

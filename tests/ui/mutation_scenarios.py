@@ -22,7 +22,7 @@ from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
 from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
 from cinderbank.kube.paths import object_path  # noqa: E402
-from cinderbank.mappings import deep_merge  # noqa: E402
+from cinderbank.text.mappings import deep_merge  # noqa: E402
 from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
 from tests.simulation.support.cached_functions import remember_results  # noqa: E402

@@ -37,8 +37,8 @@ from cinderbank.model import (
     parse_duration,
     rule,
 )
-from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.ports.bank import CatalogFilter
+from cinderbank.text.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 
 MAX_CATALOG_ENTRIES = 10_000
 

@@ -8,9 +8,7 @@ from typing import Any
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema
 
-from cinderbank import kube_yaml
 from cinderbank.api.kinds import ALL_RESOURCES
-from cinderbank.docstrings import field_docstrings
 from cinderbank.model import (
     CATEGORY,
     CEL_RULES_KEY,
@@ -22,6 +20,8 @@ from cinderbank.model import (
     Column,
     Resource,
 )
+from cinderbank.text import kube_yaml
+from cinderbank.text.docstrings import field_docstrings
 
 HASH_ANNOTATION = f"{GROUP}/schema-hash"
 """Annotation of each CRD with the hash of its schema, to compare a cluster with the output of `cinderbank crds`."""

@@ -37,7 +37,7 @@ from cinderbank.runs.pvc.interface import AccessMode, ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.metadata import MAX_KEY_CHARACTERS, MAX_OMITTED_KEYS
 from cinderbank.runs.state import TERMINAL_PHASES, Phase, RunReport, RunState
 from cinderbank.runs.transport.traits import traits_of
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 MAX_TEMPORARIES = 64
 

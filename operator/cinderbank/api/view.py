@@ -33,7 +33,7 @@ from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
 from cinderbank.model import ApiCondition, ApiModel, Conditions, Time
 from cinderbank.runs.state import Phase
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 EPOCH = datetime.fromtimestamp(0, UTC)
 """The value of a required time field that is missing."""

@@ -14,7 +14,7 @@ from cinderbank.runs.retry import with_outcome
 from cinderbank.runs.state import Phase, RunOutcome, required
 from cinderbank.runs.steps import ReconcileContext, Step, Wait
 from cinderbank.runs.volume_properties import LEFT_OUT_TAG
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 ADOPTED = "Adopted"
 SEARCHING = "SearchingBank"

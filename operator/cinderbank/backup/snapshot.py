@@ -27,7 +27,7 @@ from cinderbank.runs.rules import (
 )
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume, Step, Wait
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 READY_VOLUME = frozenset({"available", "in-use"})
 """Cinder takes snapshots of volumes with these statuses."""

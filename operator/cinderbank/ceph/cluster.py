@@ -9,7 +9,7 @@ from ctypes import byref, c_void_p
 from cinderbank.ceph.library import call
 from cinderbank.errors import Unavailable, Unsupported
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess
-from cinderbank.process import secret_files
+from cinderbank.system.process import secret_files
 
 _TIMEOUTS_SECONDS = {"client_mount_timeout": "15", "rados_mon_op_timeout": "30", "rados_osd_op_timeout": "120"}
 """Defaults that ceph.conf can override. An OSD that has failed is replaced after about 30 seconds."""

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.ceph import CEPH_UNUSABLE, CephAccess
-from cinderbank.text_files import read_text
+from cinderbank.text.text_files import read_text
 
 MAX_FILE_BYTES = 64 << 10
 _CLIENT = re.compile(r"^[ \t]*\[[ \t]*(client\.[!-Z^-~]+)[ \t]*\]", re.MULTILINE)

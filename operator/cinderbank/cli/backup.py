@@ -27,8 +27,8 @@ from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavaila
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
-from cinderbank.mappings import deep_merge, value_at
 from cinderbank.policy.volume_selection import Pattern, select_volumes
+from cinderbank.text.mappings import deep_merge, value_at
 
 MAX_BACKUP_TAGS = 32
 

@@ -20,7 +20,7 @@ from cinderbank.client.catalog.search_messages import in_command_terms
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, VolumeId
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 BACKUP_HELP = (
     "name or ID of the volume, pvc/[NAMESPACE/]NAME, or a specific backup as its ID, backup/NAME or point/NAME"

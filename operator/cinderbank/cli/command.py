@@ -19,8 +19,8 @@ from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_plac
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, TRY_AGAIN, USAGE, exit_code
 from cinderbank.cli.option_types import ClusterOptions, CommandOptions
 from cinderbank.cli.output.sanitize import to_printable
-from cinderbank.durations import DURATION_EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
+from cinderbank.text.durations import DURATION_EXAMPLES, read_duration
 
 _MESSAGE_END_CHARACTERS = 400
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)

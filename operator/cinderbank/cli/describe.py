@@ -32,10 +32,10 @@ from cinderbank.client.root_disks import left_out_warning
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
-from cinderbank.mappings import value_at
 from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
-from cinderbank.size_format import format_binary_size
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.size_format import format_binary_size
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -46,9 +46,9 @@ from cinderbank.client.policy.updates import change_spec
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.model import API_VERSION
 from cinderbank.stores.s3.user_credentials import SCHEME, aws_endpoint, find_store_settings, split_url
+from cinderbank.text.mappings import deep_merge
 
 _S3_ONLY = "The operator needs S3; a bank in a directory needs no init (docs/directory-banks.md)"
 VALIDATION_SECONDS = 180.0

@@ -17,10 +17,10 @@ from cinderbank.controllers.context.clouds import CACERT, CLOUDS_YAML
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.openstack.application_credentials import identity_of
 from cinderbank.openstack.session import CloudEntry, describe_connection, load_clouds, parse_cloud
-from cinderbank.text_files import decode_pem
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.text_files import decode_pem
 
 
 @dataclass

@@ -22,7 +22,7 @@ from cinderbank.client.policy.updates import with_schedule
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
-from cinderbank.mappings import deep_merge, value_at
+from cinderbank.text.mappings import deep_merge, value_at
 
 DEFAULT_BANK = {"validation": {"interval": "30m"}}
 """A validation takes 14 S3 requests in each namespace. The ClusterBackupBank itself tests the bucket every minute."""

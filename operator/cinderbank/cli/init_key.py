@@ -13,7 +13,7 @@ from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 
 
 def chooses_secret(arguments: InitOptions, base: Raw | None) -> bool:

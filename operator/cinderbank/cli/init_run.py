@@ -17,8 +17,8 @@ from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.protection import pvc_verdicts
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.policy.volume_selection import TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
+from cinderbank.text.mappings import deep_merge
 
 
 class _RunState(Enum):

@@ -12,7 +12,7 @@ from cinderbank.kube.objects import Raw
 from cinderbank.stores.s3.aws_profile import MAX_FILE_BYTES
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import CREDENTIALS_HINT, find_keys, key_in_file, unusable_keys_hint
-from cinderbank.text_files import decode_head, decode_text, read_text
+from cinderbank.text.text_files import decode_head, decode_text, read_text
 
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 

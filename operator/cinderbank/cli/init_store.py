@@ -30,11 +30,11 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.controllers.context.banks import s3_location_of
 from cinderbank.errors import Forbidden, format_names
 from cinderbank.kube.objects import Raw
-from cinderbank.process import secret_files
 from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
-from cinderbank.text_files import read_pem
+from cinderbank.system.process import secret_files
+from cinderbank.text.text_files import read_pem
 
 MAX_SAMPLED_BANKS = 20
 """One spec serves all namespaces of a ClusterBackupBank, so a few of their banks stand for the others."""

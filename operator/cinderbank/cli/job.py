@@ -18,7 +18,6 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from cinderbank.address_filter import deny_networks
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.resources import STACK_BYTES, extra_budget_bytes, set_budget
@@ -52,12 +51,13 @@ from cinderbank.ports.jobs import (
     UpdateTransfer,
     job_volume,
 )
-from cinderbank.process import secret_files
 from cinderbank.stores import opening
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.patience import PATIENCE_SECONDS, Patience
 from cinderbank.stores.s3.credential_renewal import Renewal
 from cinderbank.stores.s3.signed_http import S3Location
+from cinderbank.system.address_filter import deny_networks
+from cinderbank.system.process import secret_files
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter

@@ -18,7 +18,7 @@ from cinderbank.client.diagnostics.object_logs import LogLine, collect_log
 from cinderbank.client.times import format_local_and_utc
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 PAUSES_PER_POLL = 3
 """--follow polls less often than other commands, because each poll reads the logs in full."""

@@ -20,9 +20,9 @@ from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.drill_records import drilled_pvc
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.mappings import value_at
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 MAX_RECENT = 10

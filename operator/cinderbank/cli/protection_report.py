@@ -15,7 +15,7 @@ from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.client.volumes.verdicts import judge_report
 from cinderbank.errors import format_names
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 LABEL_WIDTH = 17
 MAX_NAMES = 50

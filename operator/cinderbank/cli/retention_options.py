@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.cli.command import Option, duration_arg, int_arg
 from cinderbank.cli.option_types import CommandOptions
-from cinderbank.durations import format_spec_duration
+from cinderbank.text.durations import format_spec_duration
 
 UTC_NAME = "Etc/UTC"
 _PERIODS = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}

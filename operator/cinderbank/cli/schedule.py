@@ -8,7 +8,6 @@ from contextlib import redirect_stdout
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta
 
-from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
@@ -54,12 +53,13 @@ from cinderbank.client.policy.updates import change_policy, change_warnings, req
 from cinderbank.client.root_disks import ROOT_DISK_COST
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.client.times import parse_time_of_day
-from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.mappings import deep_merge, value_at
 from cinderbank.policy.volume_selection import POLICY_LABEL, select_volumes
-from cinderbank.time_format import format_time
+from cinderbank.text import kube_yaml
+from cinderbank.text.durations import format_spec_duration
+from cinderbank.text.mappings import deep_merge, value_at
+from cinderbank.text.time_format import format_time
 
 WIDTH = 15
 _ROOT_DISKS = "selector.servers.rootDisks"

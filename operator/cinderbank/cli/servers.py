@@ -29,7 +29,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 class ServerRestore:

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 
-from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.cli import kube_context
@@ -41,6 +40,7 @@ from cinderbank.client.standby import StandbyRequest, only_other_site, standby_s
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.model import API_VERSION
+from cinderbank.text import kube_yaml
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,7 +15,7 @@ from cinderbank.client.catalog.restored_volumes import with_json_origin
 from cinderbank.client.pvc.retained_volumes import Retained
 from cinderbank.client.volumes.drills import Drill
 from cinderbank.client.volumes.volume import Volume
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 ROOT_DISK = "root disk"
 DRILLS = "drills"

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from cinderbank.bank.catalog.backup import Backup
-from cinderbank.durations import format_spec_duration
 from cinderbank.facts import VolumeFacts
-from cinderbank.time_format import format_time
+from cinderbank.text.durations import format_spec_duration
+from cinderbank.text.time_format import format_time
 
 MAX_CLOCK_SKEW = timedelta(minutes=15)
 """A time that is further in the future proves nothing: it would stay recent long after the backups have stopped."""

@@ -14,8 +14,8 @@ from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.session import SYSTEM_CA_FILES, Connection, auth_plugin, connect, parse_cloud, recognized_keys
 from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables_hint
-from cinderbank.process import secret_files
-from cinderbank.text_files import read_pem
+from cinderbank.system.process import secret_files
+from cinderbank.text.text_files import read_pem
 
 
 def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] = lambda _: None) -> JobCloud:

@@ -39,8 +39,8 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.outages import Outages
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, secret_path
-from cinderbank.mappings import value_at
 from cinderbank.model import API_VERSION, GROUP, CloudCredentialsRef
+from cinderbank.text.mappings import value_at
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
 """Annotation of a BackupBank: the default of --credentials. The operator ignores it."""

@@ -31,7 +31,7 @@ from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, 
 from cinderbank.lineage import NOT_OWNER, OBJECT_TAG
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import OnDelete
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_CONFLICT_RETRIES = 5
 """A running backup changes its status all the time."""

@@ -6,7 +6,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc.extension import NOT_EXTENDED
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:

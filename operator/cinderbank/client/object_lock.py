@@ -4,7 +4,7 @@ from datetime import datetime
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.errors import format_count
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def is_locked(until: datetime | None, now: datetime) -> bool:

@@ -11,7 +11,7 @@ from cinderbank.api.view import AnyKind
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 _ASK_AGAIN_SECONDS = 60.0
 _BETWEEN_REQUESTS_SECONDS = 5.0

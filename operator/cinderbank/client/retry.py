@@ -11,7 +11,7 @@ from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import BATCH_TAG
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 
 
 @dataclass(slots=True)

@@ -10,7 +10,7 @@ from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
-from cinderbank.mappings import deep_merge, value_at
+from cinderbank.text.mappings import deep_merge, value_at
 
 
 @dataclass(kw_only=True)

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 
-from cinderbank import user_yaml
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.errors import InvalidSpec
-from cinderbank.mappings import deep_merge
+from cinderbank.text import user_yaml
+from cinderbank.text.mappings import deep_merge
 
 _EXCLUSIVE_FIELDS = {
     "source": (

@@ -6,7 +6,7 @@ from cinderbank.api.protection_status import MAX_REPORT_AGE
 from cinderbank.api.view import BackupBank, ClusterBackupBank
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import parse_duration
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def why_bank_is_stale(bank: BackupBank, now: datetime) -> str:

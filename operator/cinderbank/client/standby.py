@@ -10,10 +10,10 @@ from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.run_specs import UserRestoreRequest, mappings_of
 from cinderbank.client.spec_overrides import with_fields
-from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
-from cinderbank.mappings import deep_merge
+from cinderbank.text.durations import format_spec_duration
+from cinderbank.text.mappings import deep_merge
 
 
 @dataclass(kw_only=True)

@@ -6,9 +6,9 @@ from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
-from cinderbank.durations import read_duration
 from cinderbank.errors import InvalidSpec
-from cinderbank.time_format import format_time
+from cinderbank.text.durations import read_duration
+from cinderbank.text.time_format import format_time
 
 TIME_EXAMPLES = '"yesterday 18:00", "monday 6:30 UTC", "3 hours ago", 2026-11-22 or 2026-11-22T18:00Z'
 

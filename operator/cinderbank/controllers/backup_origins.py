@@ -18,7 +18,7 @@ from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.adoption import NamespaceIdentity, find_predecessor, name_prefix_of
 from cinderbank.policy.volume_selection import CREATED_ANNOTATION, POLICY_LABEL, PolicyBackup, read_run_label, run_label
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_CREATION_DELAY = timedelta(minutes=10)
 """A VolumeBackup created this soon after its run's time, or after `CREATED_ANNOTATION`, is due without more checks."""

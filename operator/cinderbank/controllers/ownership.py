@@ -27,7 +27,7 @@ from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BackupOrigin
 from cinderbank.policy.adoption import NamespaceIdentity
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MARKER_GRACE = timedelta(hours=1)
 """How long other clusters get to renew their writer markers after an outage of the store or of this operator too."""

@@ -33,7 +33,7 @@ from cinderbank.file_restore.guestfish import (
     require_guestfish,
 )
 from cinderbank.nbd.server import serve_backup
-from cinderbank.process import private_folder
+from cinderbank.system.process import private_folder
 
 log = logging.getLogger(__name__)
 

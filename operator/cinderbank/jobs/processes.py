@@ -36,7 +36,7 @@ from cinderbank.jobs.job import (
 )
 from cinderbank.openstack.http import sanitize
 from cinderbank.ports.jobs import Jobs
-from cinderbank.process import write_secret_files
+from cinderbank.system.process import write_secret_files
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,6 @@ from kubernetes.client import ApiClient, ApiException, Configuration
 from pydantic_core import from_json
 
 from cinderbank.api.kinds import PLURALS
-from cinderbank.cache import TtlCache
 from cinderbank.errors import (
     BrokenInvariant,
     CinderbankError,
@@ -44,6 +43,7 @@ from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, kind_path, names
 from cinderbank.kube.session import KubeSession
 from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
+from cinderbank.system.cache import TtlCache
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"

@@ -32,8 +32,6 @@ from operator import attrgetter
 from signal import Signals
 from typing import Any, Protocol
 
-from cinderbank import velero
-from cinderbank.cache import RecentValues
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.jobs.credential_renewal import job_file_with_new_keys, new_keys
@@ -51,6 +49,7 @@ from cinderbank.jobs.job import (
 )
 from cinderbank.jobs.memory_budget import budget_variables
 from cinderbank.jobs.processes import MAX_STDERR_LINES, TERM_GRACE_SECONDS, TUNING_ENV, describe_end
+from cinderbank.kube import velero
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import events_path, namespace_path, secret_path
@@ -59,6 +58,7 @@ from cinderbank.ports.jobs import Jobs, RestoreTransfer, UpdateTransfer, job_dev
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.stores.s3.web_identity import WebIdentity
+from cinderbank.system.cache import RecentValues
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from kubernetes.client import Configuration
 from kubernetes.config import kube_config
 
-from cinderbank import kube_yaml, user_yaml
 from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.text import kube_yaml, user_yaml
 
 _MAX_FILE_BYTES = 16 << 20
 _KINDS = ("context", "cluster", "user")

@@ -9,9 +9,9 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from cinderbank import velero
 from cinderbank.api.view import EPOCH, AnyKind
 from cinderbank.errors import Conflict
+from cinderbank.kube import velero
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path

@@ -47,7 +47,6 @@ from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, describe_connection
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.restore.quota import restore_quota_states
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.runs import intents
@@ -61,6 +60,7 @@ from cinderbank.runs.rules import is_cleanup_failing
 from cinderbank.runs.state import Phase, RunOutcome, RunState
 from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.wait_limits import current_delay, is_long_delayed
+from cinderbank.system.process import SystemClock, UlidGenerator
 
 MAX_TRIES = 5
 BANK_FULL = StoreFull.default_reason

@@ -8,10 +8,10 @@ from urllib.parse import urlsplit
 
 import requests
 
-from cinderbank.cache import Cache
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
 from cinderbank.openstack.http import retry_after_seconds
+from cinderbank.system.cache import Cache
 
 BURST_SECONDS = 1.0
 """After a pause, as many requests as are allowed in this time are sent at once. So a single backup hardly waits."""

@@ -41,9 +41,6 @@ from openstack.exceptions import NotSupported
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
-from cinderbank import user_yaml
-from cinderbank.address_filter import AddressDenied, install_address_filter
-from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, prefix_errors
 from cinderbank.facts import MIB
 from cinderbank.openstack.http import (
@@ -56,7 +53,10 @@ from cinderbank.openstack.http import (
     translate_errors,
 )
 from cinderbank.runs.retry import BackoffCurve
-from cinderbank.text_files import decode_text
+from cinderbank.system.address_filter import AddressDenied, install_address_filter
+from cinderbank.system.cache import Cache
+from cinderbank.text import user_yaml
+from cinderbank.text.text_files import decode_text
 
 MAX_CLOUDS_FILE_BYTES = 64 << 10
 

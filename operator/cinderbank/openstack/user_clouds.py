@@ -25,7 +25,6 @@ from openstack.exceptions import SDKException
 
 from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.logs import redact
-from cinderbank.mappings import deep_merge
 from cinderbank.openstack.session import (
     ENDPOINT_OVERRIDES,
     MAX_CLOUDS_FILE_BYTES,
@@ -34,8 +33,9 @@ from cinderbank.openstack.session import (
     parse_clouds_text,
     recognized_keys,
 )
-from cinderbank.process import secret_files
-from cinderbank.user_yaml import read_document
+from cinderbank.system.process import secret_files
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.user_yaml import read_document
 
 Entry = dict[str, Any]
 

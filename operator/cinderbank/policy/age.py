@@ -3,9 +3,9 @@
 import re
 from datetime import timedelta
 
-from cinderbank.durations import read_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import short_repr
+from cinderbank.text.durations import read_duration
 
 AGE_PATTERN = "^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$"
 AGE_ADVICE = "must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo"

@@ -14,7 +14,7 @@ from cinderbank.policy.volume_selection import (
     last_by_volume,
     newest_good_backups,
 )
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_NAMES_SHOWN = 3
 SERVERS_UNREACHABLE = "ServersUnreachable"

@@ -47,7 +47,7 @@ from cinderbank.runs.steps import (
     Step,
     Wait,
 )
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def apply_rules[L: RunObserved](rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:

@@ -13,7 +13,7 @@ from cinderbank.standby.delta_snapshot import unneeded_delta_snapshots
 from cinderbank.standby.observed import NAME_PREFIX, TOKEN_TAG, StandbyObserved
 from cinderbank.standby.state import BEING_WRITTEN, EntryState, copy_with, named_volume_id, state_of, without_volume
 from cinderbank.standby.steps import DeleteUpdate, StandbyStep, TagVolume
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
 """When the owner was last alive. The bank cannot record that, because it may be read-only."""

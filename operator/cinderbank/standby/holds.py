@@ -9,7 +9,7 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import AHEAD_OF_BANK, SOURCE_REPLACED
 from cinderbank.standby.observed import BankScan
 from cinderbank.standby.state import LEASED_TO_FAILOVER, EntryState, copy_with, has_content, has_data, state_of
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def with_holds(entries: Sequence[StandbyVolume], scan: BankScan, accepted_ids: Collection[str]) -> list[StandbyVolume]:

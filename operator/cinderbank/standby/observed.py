@@ -17,7 +17,7 @@ from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.restore.steps import CREATING_STATUSES
 from cinderbank.runs.intents import STANDBY_OWNER_TAG, STANDBY_TAG, delta_snapshot_name
 from cinderbank.standby.state import RETRY_BACKOFF, is_same
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 TOKEN_TAG = f"{STANDBY_TAG}-token"
 """Binds a volume to its bank, standby and source. A copy of the volume, or of its metadata, has no valid one."""

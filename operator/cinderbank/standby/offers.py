@@ -12,7 +12,7 @@ from cinderbank.restore.standby_state import MODIFIED, StandbyMode, StandbyOffer
 from cinderbank.runs.state import Transport
 from cinderbank.standby.run_names import belong_together, is_same_run
 from cinderbank.standby.state import is_same
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def is_same_project(one: str | None, other: str) -> bool:

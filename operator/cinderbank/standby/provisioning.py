@@ -16,7 +16,7 @@ from cinderbank.standby.progress import with_volume, without_delta
 from cinderbank.standby.requests import RECHECK_SECONDS, EntryAndStep, create_volume_step, wait_or_fail, with_next_name
 from cinderbank.standby.state import copy_with, with_failure
 from cinderbank.standby.steps import TagVolume
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 DATA_TIME_TAG = f"{STANDBY_TAG}-data-time"
 """Snapshot time of the last backup that a restore was allowed to write. It outlives the VolumeStandby."""

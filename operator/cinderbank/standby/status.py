@@ -13,7 +13,7 @@ from cinderbank.runs.state import required
 from cinderbank.runs.transport.device import ATTACHED
 from cinderbank.standby.observed import StandbyObserved, selects
 from cinderbank.standby.state import LEASED_TO_FAILOVER, EntryState, copy_with, is_leaving_its_run, is_same, state_of
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 _STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
 _TRANSIENT_REASONS = ("Conflict", "KubernetesUnavailable", "OutcomeUnknown", "Unavailable")

@@ -15,7 +15,6 @@ from pathlib import Path
 from cinderbank.bank.bank import BANK_PREFIXES
 from cinderbank.bank.store.interface import is_empty
 from cinderbank.errors import InvalidSpec
-from cinderbank.process import state_folder
 from cinderbank.stores import mounts
 from cinderbank.stores.filesystem import (
     HEADER_KEYS,
@@ -27,6 +26,7 @@ from cinderbank.stores.filesystem import (
 )
 from cinderbank.stores.host_lock import HOST_RECORDS, LOCK_FILE
 from cinderbank.stores.ownership import PRIVATE_DIRECTORY, make_directories
+from cinderbank.system.process import state_folder
 
 log = logging.getLogger(__name__)
 

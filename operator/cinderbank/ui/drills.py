@@ -14,7 +14,7 @@ from cinderbank.facts import GIB
 from cinderbank.kube.drill_records import DrillResult, drill_result, drilled_volume_id, drills_among
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response
 

@@ -22,7 +22,7 @@ from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
 from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention, has_schedule
 from cinderbank.policy.volume_selection import POLICY_LABEL, PolicyBackupState
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, done_response
 from cinderbank.ui.policy_form import form_of, with_form

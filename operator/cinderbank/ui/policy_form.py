@@ -11,8 +11,8 @@ from cinderbank.client.policy.specs import EXCLUSION_FIELDS, parse_labels
 from cinderbank.client.policy.updates import with_schedule
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge, value_at
 from cinderbank.model import short_repr
+from cinderbank.text.mappings import deep_merge, value_at
 
 MAX_FIELD_CHARACTERS = 1000
 _LISTED_NAME = re.compile(r'\s*(?:("(?:[^"\\]|\\.)*")\s*|([^,]*))(?:,|$)')

@@ -17,7 +17,7 @@ from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.model import ObjectName
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, suggested_credentials
 

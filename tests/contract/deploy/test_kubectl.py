@@ -6,8 +6,8 @@ from itertools import product
 
 import pytest
 
-from cinderbank import kube_yaml
 from cinderbank.kube.kubeconfig import Kubeconfig
+from cinderbank.text import kube_yaml
 from tests.environment import conda
 from tests.environment.paths import cache
 from tests.fakes.kube_server import WatchedKube, serving

@@ -8,7 +8,7 @@ import pytest
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.support.clock import DAY, HOUR
 from tests.simulation.support.serial_executor import SerialExecutor
 from tests.simulation.support.shared_cluster import SECRETS, SPEC

@@ -10,9 +10,9 @@ import pytest
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, pvc_path
 from cinderbank.lineage import PVC_METADATA_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TAG
-from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.scenarios.test_rollback_undo_and_reservation import RESERVE as RUNBOOK
 from tests.simulation.scenarios.test_rollback_undo_and_reservation import _kill_at_every_request
 from tests.simulation.support.clock import HOUR, MINUTE

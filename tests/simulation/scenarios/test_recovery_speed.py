@@ -9,8 +9,8 @@ import requests
 from cinderbank.client.advice import has_failed, is_reserved, is_stalled
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
-from cinderbank.mappings import deep_merge
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.size_format import format_binary_size
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RESTORE
 from tests.simulation.support.clock import DAY, HOUR, MINUTE

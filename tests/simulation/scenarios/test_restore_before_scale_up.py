@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from cinderbank.kube.paths import pvc_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import NODE, SELECTED_NODE, STATEFUL_SETS
 from tests.simulation.support.one_team.other_site import run_policy

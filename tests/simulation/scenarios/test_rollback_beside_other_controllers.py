@@ -5,7 +5,7 @@ from contextlib import suppress
 from cinderbank.client.pvc.rollbacks import build_named_restore, with_replace_mode
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.paths import kind_path, pvc_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.scenarios import test_rollback_undo_and_reservation
 from tests.simulation.scenarios.test_rollback_undo_and_reservation import REPLACE, UNDO
 from tests.simulation.support.clock import MINUTE

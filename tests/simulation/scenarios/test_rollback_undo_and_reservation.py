@@ -9,8 +9,8 @@ import urllib3
 
 from cinderbank.client import cluster
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
-from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.control_plane import STATEFUL_SETS
 from tests.simulation.support.forks import in_fork

@@ -5,7 +5,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import PARENT
 from tests.simulation.support.clock import DAY, MINUTE

@@ -9,7 +9,7 @@ from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.replicated_store import ReplicatedStore
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import BACKUP, PARENT, RecoveryCluster
 from tests.simulation.support.clock import DAY, MINUTE

@@ -8,7 +8,7 @@ from cinderbank.api.view import AnyKind
 from cinderbank.errors import Conflict
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.support import isolation_cases
 from tests.simulation.support.control_plane import PODS
 from tests.simulation.support.forks import in_fork

@@ -17,7 +17,7 @@ from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.paths import kind_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 

@@ -8,7 +8,7 @@ from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.support.clock import MINUTE
 from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE
 from tests.simulation.support.site import SimulatedSite

@@ -25,7 +25,7 @@ from cinderbank.facts import ServerFacts
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.simulation.support.cluster import copied
 from tests.simulation.support.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS

@@ -2,7 +2,7 @@
 
 import threading
 
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes import s3_server
 from tests.simulation.support.shared_cluster import SECRETS, SPEC, SharedCluster
 

@@ -12,7 +12,7 @@ from cinderbank.api.suspension import annotated_site
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import GROUP_VERSION_PATH, namespace_path, object_path, pvc_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.ceph import configured_cluster
 from tests.fakes.cinder import FakeCinder
 from tests.simulation.support.clock import MINUTE

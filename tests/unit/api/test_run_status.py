@@ -31,7 +31,7 @@ from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlac
 from cinderbank.restore.steps import RestoreState
 from cinderbank.runs.pvc.interface import PvcVolume, VolumeMode
 from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunReport, StepIntent, TempResource, Transport
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 NOW = datetime(2026, 11, 22, 20, 0, 0, 123456, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)

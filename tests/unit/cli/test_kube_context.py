@@ -9,7 +9,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.cli import kube_context
 from cinderbank.kube.paths import object_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.ui import samples
 

@@ -11,7 +11,7 @@ from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.paths import object_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.ui import samples
 from tests.ui.samples import ago

@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from cinderbank.client.times import format_local_and_utc, parse_boundary, parse_past_time
-from cinderbank.durations import format_spec_duration, read_duration
 from cinderbank.errors import InvalidSpec
+from cinderbank.text.durations import format_spec_duration, read_duration
 
 PARIS = ZoneInfo("Europe/Paris")
 NOW = datetime(2026, 10, 25, 12, 0, tzinfo=UTC)

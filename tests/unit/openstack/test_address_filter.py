@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 import urllib3
 
-from cinderbank.address_filter import (
+from cinderbank.errors import Unavailable
+from cinderbank.stores.s3.signed_http import S3Location
+from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.address_filter import (
     LOOPBACK_NETWORKS,
     deny_networks,
     install_address_filter,
     is_denied,
     list_denied_networks,
 )
-from cinderbank.errors import Unavailable
-from cinderbank.stores.s3.signed_http import S3Location
-from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, serving
 from tests.unit.openstack.conftest import Connect
 
@@ -100,7 +100,7 @@ def test_a_cloud_is_held_to_it_too(connect_to: Connect) -> None:
     ids=["headers", "body"],
 )
 def test_an_answer_that_comes_byte_by_byte_is_given_up(start: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.address_filter.RESPONSE_TIMEOUT_SECONDS", 0.0)
+    monkeypatch.setattr("cinderbank.system.address_filter.RESPONSE_TIMEOUT_SECONDS", 0.0)
 
     def drip(listener: socket.socket) -> None:
         with listener.accept()[0] as client, suppress(OSError):

@@ -11,7 +11,7 @@ from cinderbank import lineage
 from cinderbank.bank.catalog.runs import Run, read_run, read_server
 from cinderbank.facts import BackupId, HistoryEntry, PointKey, VolumeId
 from cinderbank.ports.bank import BackupDescription, UnreadableBackup
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 KEY_REASONS = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
 """The error reasons which mean that another encryption key would open the backup."""

@@ -5,7 +5,7 @@ from datetime import datetime
 from itertools import takewhile
 
 from cinderbank.bank.catalog.name_resolution import DataState, Namesake, data_differs, is_younger
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_RIVALS_SHOWN = 4
 

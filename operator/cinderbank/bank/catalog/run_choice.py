@@ -13,7 +13,7 @@ from enum import Enum, auto
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.errors import format_names
 from cinderbank.lineage import MOVED_TO_TAG
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 RUNS_DIFFER = "BackupsOfDifferentRuns"
 NO_COMMON_RUN = "NoCommonRun"

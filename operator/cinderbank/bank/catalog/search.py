@@ -48,7 +48,7 @@ from cinderbank.facts import (
     SelectionFailure,
 )
 from cinderbank.ports.bank import UnreadableBackup
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_KEYS = 40_000
 """The maximum number of backups that are read in all. Each takes some 1 kB of memory."""

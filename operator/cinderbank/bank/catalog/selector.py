@@ -26,7 +26,7 @@ from cinderbank.bank.catalog.name_resolution import (
 )
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 NEWER_SKIPPED = "NewerBackupPassedOver"
 RESTORED_FOLLOWED = "RestoredVolumeFollowed"

@@ -31,7 +31,7 @@ from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, MAX_DELETE_KEYS, Buffer, ObjectStore, delete_or_raise
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.text_files import ENCODING_PROBLEM, decode_text
+from cinderbank.text.text_files import ENCODING_PROBLEM, decode_text
 
 KEY_BYTES = 32
 NONCE_BYTES = 12

@@ -41,7 +41,7 @@ from cinderbank.bank.store.versions import (
     versions_of_key,
 )
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_CACHED_VERSIONS = 50_000
 """Chunk versions are cached, so that reading a chunk takes one request. This many use about 20 MiB."""

@@ -49,7 +49,7 @@ from cinderbank.bank.store.versions import (
 )
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.facts import VolumeId
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 log = logging.getLogger(__name__)
 

@@ -25,7 +25,7 @@ from cinderbank.bank.store.versions import (
     versions_of_key,
 )
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MIN_CHECKED_CHUNKS = 1000
 """This many chunks of each volume and generation are checked regardless of the sample."""

@@ -28,7 +28,7 @@ from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row
 from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_on_exit, delete_or_raise, touch
 from cinderbank.errors import Forbidden, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import StoreCapabilities
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 WRITER_NAME = "cinderbank-writer"
 MAX_WRITERS = 1000

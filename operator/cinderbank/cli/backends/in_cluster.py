@@ -8,7 +8,6 @@ from dataclasses import asdict, replace
 from datetime import timedelta
 from functools import cached_property
 
-from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeBackup, raw_json, view_as
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.cli import kube_context
@@ -36,7 +35,8 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from cinderbank.mappings import value_at
+from cinderbank.text import kube_yaml
+from cinderbank.text.mappings import value_at
 
 FIRST_STATUS_TIMEOUT_SECONDS = 900
 """Without --timeout, how long a command waits for the operator to write any status."""

@@ -53,11 +53,11 @@ from cinderbank.local.stuck_cleanup import find_blocking_backups
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import Connection, describe_connection
-from cinderbank.process import private_folder, state_folder
 from cinderbank.runs.state import Phase
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
-from cinderbank.time_format import format_time
+from cinderbank.system.process import private_folder, state_folder
+from cinderbank.text.time_format import format_time
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.
 BANK = "file"

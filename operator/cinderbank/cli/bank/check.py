@@ -35,8 +35,8 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
-from cinderbank.process import keep_freed_memory
-from cinderbank.size_format import format_binary_size
+from cinderbank.system.process import keep_freed_memory
+from cinderbank.text.size_format import format_binary_size
 
 if TYPE_CHECKING:
     from cinderbank.cli.bank.all_banks import AllResults

@@ -29,10 +29,10 @@ from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceG
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.process import SystemClock, UlidGenerator
-from cinderbank.size_format import format_binary_size
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
+from cinderbank.system.process import SystemClock, UlidGenerator
+from cinderbank.text.size_format import format_binary_size
 from cinderbank.transfer.copy import require_copyable, require_plain_allowed, require_same_site, run_copy
 from cinderbank.transfer.progress import ProgressMeter
 

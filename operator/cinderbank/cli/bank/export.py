@@ -36,8 +36,8 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.process import keep_freed_memory
-from cinderbank.size_format import format_binary_size
+from cinderbank.system.process import keep_freed_memory
+from cinderbank.text.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 1000
 MAX_PROBLEMS = 20

@@ -18,7 +18,7 @@ from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import camel_case
 from cinderbank.errors import CinderbankError
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 MAX_REPORTED_SESSIONS = 1000
 HOUR = timedelta(hours=1)

@@ -22,7 +22,7 @@ from cinderbank.cli.option_types import OutputOptions
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.sanitize import to_printable
 from cinderbank.errors import InvalidSpec
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 @dataclass(frozen=True, kw_only=True)

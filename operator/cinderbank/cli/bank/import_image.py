@@ -24,9 +24,9 @@ from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
 from cinderbank.ports.bank import UnreadableBackup
-from cinderbank.process import SystemClock, UlidGenerator, keep_freed_memory
 from cinderbank.runs.image_format import REFUSED_AS_RAW
 from cinderbank.runs.volume_properties import is_restored_property
+from cinderbank.system.process import SystemClock, UlidGenerator, keep_freed_memory
 from cinderbank.transfer.disk_import.backup import ImportSpec, run_import
 from cinderbank.transfer.disk_import.boot_settings import boot_warnings, inherit_boot_settings, last_import
 from cinderbank.transfer.disk_import.image_formats import FORMATS

@@ -17,7 +17,7 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.formats import Result, Row, camel_case
 from cinderbank.cli.time_options import BUCKET_TIME
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 if TYPE_CHECKING:
     from cinderbank.cli.bank.all_banks import AllResults, NamespaceResult

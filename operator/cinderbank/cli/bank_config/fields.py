@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlencode
 
-from cinderbank import user_yaml
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.user_credentials import aws_endpoint, find_store_settings, split_url
+from cinderbank.text import user_yaml
 
 MAX_FILE_BYTES = 64 * 1024
 _NUMBER_FIELDS = ("concurrentRequests", "readBackDays")

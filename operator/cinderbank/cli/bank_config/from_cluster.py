@@ -25,9 +25,9 @@ from cinderbank.kube.client import KubeApi, namespace_may_exist
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.summaries import summarize
-from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import key_in_file
+from cinderbank.system.process import secret_files
 
 
 class ClusterBankFile(NamedTuple):

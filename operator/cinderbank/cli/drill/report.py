@@ -16,7 +16,7 @@ from cinderbank.client.drill.runner import Attempt
 from cinderbank.client.drill.targets import DrillTarget
 from cinderbank.config import installed_version
 from cinderbank.kube.drill_records import DrillResult, drill_result
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 EXCLUDED = "Excluded"
 PLANNED = "Planned"

@@ -19,7 +19,7 @@ from cinderbank.errors import InvalidSpec, format_count
 from cinderbank.file_restore.archive import TarMember, escape_name, stream_tar
 from cinderbank.file_restore.extract import require_unused_path, target_exists_error, write_tree
 from cinderbank.file_restore.filesystems import top_name
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 MAX_REPORTED_SKIPS = 20
 

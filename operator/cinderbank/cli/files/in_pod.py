@@ -16,7 +16,7 @@ from cinderbank.client.files.temporary_pod import mount_backup
 from cinderbank.client.files.workload import User
 from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.file_restore.mounted import MountedFiles
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 @contextmanager

@@ -9,8 +9,8 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cinderbank.cli.output.sanitize import Verbatim, to_printable
-from cinderbank.size_format import format_binary_size
-from cinderbank.time_format import format_time
+from cinderbank.text.size_format import format_binary_size
+from cinderbank.text.time_format import format_time
 
 if TYPE_CHECKING:
     from cinderbank.cli.output.terminal import TerminalBar

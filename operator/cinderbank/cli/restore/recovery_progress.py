@@ -13,7 +13,7 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
 from cinderbank.kube.objects import Raw
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 _RATE_WINDOW_SECONDS = 300.0
 """Long enough to even out the pauses between Jobs, and short enough to show that nothing moves any more."""

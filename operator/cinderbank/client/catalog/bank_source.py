@@ -17,7 +17,7 @@ from cinderbank.client.dry_runs import RestoreCheck, run_of_named_backup
 from cinderbank.errors import Permanent
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 MAX_SERVER_MANIFESTS = 10_000
 _MAX_SEARCHES = 10

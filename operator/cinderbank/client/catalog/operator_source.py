@@ -22,7 +22,7 @@ from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 @dataclass(frozen=True, kw_only=True)

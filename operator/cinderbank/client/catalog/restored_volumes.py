@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cinderbank.lineage import RESTORE_UID, RESTORED_AT, RESTORED_FROM
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 
 def describe_restore_origin(metadata: Mapping[str, str]) -> str:

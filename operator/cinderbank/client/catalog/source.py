@@ -14,8 +14,8 @@ from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import value_at
 from cinderbank.restore.standby_state import StandbyMode
+from cinderbank.text.mappings import value_at
 
 
 @dataclass(frozen=True, slots=True)

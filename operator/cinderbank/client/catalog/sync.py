@@ -12,7 +12,7 @@ from cinderbank.client.cluster import Cluster, title
 from cinderbank.errors import CinderbankError, StoreFull
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 SYNC_TIMEOUT_SECONDS = 60.0
 

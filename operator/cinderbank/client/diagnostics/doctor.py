@@ -31,7 +31,6 @@ from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import crd_path
-from cinderbank.mappings import value_at
 from cinderbank.openstack import limits, server_creation
 from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
@@ -41,6 +40,7 @@ from cinderbank.runs.image_format import DEFAULT_IMAGE_CAP_GIB
 from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
+from cinderbank.text.mappings import value_at
 
 MAX_NAMES_SHOWN = 5
 ANY_TYPE = " "

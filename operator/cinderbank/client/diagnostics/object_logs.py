@@ -14,8 +14,8 @@ from cinderbank.kube.jobs import KIND_LABEL, NAMESPACE_LABEL
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import redact
-from cinderbank.mappings import value_at
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import parse_time_or_none
 
 MAX_LINES_PER_POD = 20_000
 

@@ -6,8 +6,8 @@ from cinderbank.api.view import BackupBank
 from cinderbank.client.advice import FIRST_STATUS_TIMEOUT
 from cinderbank.client.cluster import Cluster
 from cinderbank.kube.objects import BACKUP_BANK, Raw
-from cinderbank.mappings import value_at
 from cinderbank.model import parse_duration
+from cinderbank.text.mappings import value_at
 
 APP_SELECTOR = "app.kubernetes.io/name=cinderbank"
 

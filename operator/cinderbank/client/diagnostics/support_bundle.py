@@ -17,7 +17,7 @@ from cinderbank.errors import CinderbankError
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import REDACTED, redact
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 MAX_LOG_LINES = 10_000
 FREE_TEXT_FIELDS = frozenset(

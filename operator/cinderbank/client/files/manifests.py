@@ -9,13 +9,13 @@ Each object goes with the one before it, and Kubernetes deletes the Job at its d
 
 from dataclasses import dataclass
 
-from cinderbank import velero
 from cinderbank.client.files.workload import User, Workload
 from cinderbank.file_restore.mounted import TOOLS_CHECK
+from cinderbank.kube import velero
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.model import API_VERSION, GROUP
 from cinderbank.runs.pvc.temporary import FILES_VOLUME
+from cinderbank.text.mappings import deep_merge
 
 CONTAINER = "files"
 MOUNT_PATH = "/cinderbank-backup"

@@ -24,9 +24,9 @@ from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import jobs_path, pods_path, pvc_path
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.runs.state import required
+from cinderbank.text.mappings import deep_merge
 
 ROOT = User(0, 0)
 UNKNOWN_USER = User(65532, 65532)

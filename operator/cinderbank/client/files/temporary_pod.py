@@ -16,8 +16,8 @@ from cinderbank.kube.exec_stream import stream_output
 from cinderbank.kube.jobs import MAX_START_SECONDS, last_warning, pod_problem
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import jobs_path, pods_path, pvc_path
-from cinderbank.mappings import value_at
 from cinderbank.runs.intents import persistent_volume_name
+from cinderbank.text.mappings import value_at
 
 _RENEWAL_SECONDS = 60.0
 _MAX_POLL_SECONDS = 10.0

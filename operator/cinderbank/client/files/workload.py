@@ -12,7 +12,7 @@ from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import pods_path
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 _TEMPLATES = (
     ("apps", "statefulsets", "spec.template"),

@@ -16,7 +16,7 @@ from cinderbank import lineage
 from cinderbank.api.view import EPOCH
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.name_resolution import DataState, data_differs
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import kind_path, pvc_path
 from cinderbank.runs.quota import QuotaNeed, find_shortage
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 PVC_IN_USE = "ClaimInUse"
 TARGET_MAY_BE_NEWER = "TargetMayBeNewer"

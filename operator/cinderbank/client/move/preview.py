@@ -14,9 +14,9 @@ from cinderbank.client.restore.planner import check_named
 from cinderbank.controllers.context.namespace_quota import UnchargedVolume, read_storage_limits, require_within_limits
 from cinderbank.errors import InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB
-from cinderbank.mappings import value_at
 from cinderbank.restore.placement import PlacementRequest, choose_placement
 from cinderbank.runs.quota import Allocation, QuotaNeed
+from cinderbank.text.mappings import value_at
 
 COLUMNS = "namespace claim action sizeBytes type zone from sourceBackupAt targetBackupAt"
 _REASONS_OF_THE_BACKUP = ("BackupDamaged", "BackupNotFound", "DataCorrupt")

@@ -55,8 +55,8 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import pvc_path
-from cinderbank.mappings import value_at
 from cinderbank.runs.state import required
+from cinderbank.text.mappings import value_at
 
 SOURCE_CHANGED = "SourceChanged"
 MAX_DETACH_SECONDS = 600

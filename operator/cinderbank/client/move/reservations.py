@@ -8,10 +8,10 @@ from cinderbank.client.advice import is_reserved
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.pvc.client import pvc_body
-from cinderbank.mappings import deep_merge, value_at
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.pvc.interface import NewPvc, PvcVolume
 from cinderbank.runs.pvc.temporary import is_files_pvc_name
+from cinderbank.text.mappings import deep_merge, value_at
 
 
 def is_pending(restore: PvcRestore) -> bool:

@@ -10,8 +10,8 @@ from cinderbank.client.pvc.disaster_recovery import build_reservation
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_set_members, digest
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import MOVE_ORDER_PREFIX, ORDER_LABEL, PvcMode
+from cinderbank.text.mappings import deep_merge
 
 
 def order_of(source_site: str) -> str:

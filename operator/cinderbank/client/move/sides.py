@@ -25,10 +25,10 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.pvc.temporary import is_temporary_pvc
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import parse_time_or_none
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 from cinderbank.client.cluster import Cluster
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 
 def workloads_using(cluster: Cluster, pvcs: Collection[str]) -> list[str]:

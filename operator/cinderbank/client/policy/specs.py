@@ -11,12 +11,12 @@ from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.root_disks import is_root_disk
-from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.model import API_VERSION, parse_duration
 from cinderbank.policy.volume_selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
+from cinderbank.text.durations import format_spec_duration
 
 EXCLUSION_FIELDS = ("exclude", "excludeEphemeral")
 """The fields of a selector that select nothing."""

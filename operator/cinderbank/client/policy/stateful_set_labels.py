@@ -9,7 +9,7 @@ from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import pvc_path
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 
 def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:

@@ -11,8 +11,8 @@ from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import default_rpo
 from cinderbank.errors import Conflict, InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.model import ApiModel
+from cinderbank.text.mappings import deep_merge
 
 MAX_ATTEMPTS = 5
 _MANAGERS = {

@@ -13,10 +13,10 @@ from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_na
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.pvc.interface import is_object_name
+from cinderbank.text.mappings import deep_merge
 
 
 @dataclass(frozen=True, slots=True)

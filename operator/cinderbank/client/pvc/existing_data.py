@@ -22,9 +22,9 @@ from cinderbank.client.restore.run_messages import as_of_option
 from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from cinderbank.mappings import value_at
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 OTHER_BACKUP = "ClaimHasOtherBackup"
 _NO_BACKUP_REASONS = ("NoBackupFits", "StandbyUnavailable")

@@ -12,9 +12,9 @@ from cinderbank.facts import size_gib
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.kube.pvc.client import quantity_bytes
-from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.creator import creator_tags, recorded_owner
 from cinderbank.runs.pvc.temporary import is_files_pvc
+from cinderbank.text.mappings import value_at
 
 
 class SelectedPvcs(NamedTuple):

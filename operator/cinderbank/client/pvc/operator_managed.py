@@ -12,10 +12,10 @@ from cinderbank.client.dry_runs import pvc_creator_of
 from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.errors import format_names
-from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.pvc.creator import Creator, CreatorKind, recorded_owner
 from cinderbank.runs.state import required
+from cinderbank.text.mappings import deep_merge
 
 
 def must_create_pvc(planned: PlannedRestore) -> bool:

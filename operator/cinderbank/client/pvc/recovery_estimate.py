@@ -9,7 +9,7 @@ from cinderbank.api.run_status import format_short_duration
 from cinderbank.config import DEFAULT_CLOUD_REQUESTS_PER_SECOND
 from cinderbank.controllers.context.bandwidth import bandwidth_share, bank_transfer_slots
 from cinderbank.facts import MIB
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 JOB_BYTES_PER_SECOND = 200 * MIB
 """An assumption for a Job with the chart's resources. Nothing is known about the store and the nodes beforehand."""

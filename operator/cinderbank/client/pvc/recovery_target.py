@@ -26,9 +26,9 @@ from cinderbank.client.run_specs import pvc_spec
 from cinderbank.errors import format_names
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.time_format import format_time
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.time_format import format_time
 
 
 class RecoveryTarget:

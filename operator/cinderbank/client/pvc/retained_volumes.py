@@ -15,7 +15,7 @@ from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path
 from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, quantity_bytes
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 _DELETE_POLICY = json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
 

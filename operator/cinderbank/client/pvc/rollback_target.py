@@ -40,9 +40,9 @@ from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import without_leader
-from cinderbank.mappings import deep_merge
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
-from cinderbank.time_format import format_time
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.time_format import format_time
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
 

@@ -28,10 +28,10 @@ from cinderbank.client.cluster import title
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.mappings import deep_merge
 from cinderbank.model import API_VERSION, GROUP
 from cinderbank.restore.pvc_state import ORDER_LABEL, PvcMode, RollbackDecision, RollbackStage
 from cinderbank.runs.state import TERMINAL_PHASES
+from cinderbank.text.mappings import deep_merge
 
 REPORTED_ANNOTATION = f"{GROUP}/reported"
 """On one member of a set: a command has shown its result."""

@@ -21,7 +21,7 @@ from cinderbank.client.restore.run_messages import with_refusals, with_run_warni
 from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 
 _MAX_PAGES = 16
 _MAX_SNAPSHOT_SPREAD = timedelta(hours=1)

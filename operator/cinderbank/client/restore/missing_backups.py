@@ -7,7 +7,7 @@ from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.run_specs import UserRestoreRequest
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 NO_BACKUP = "NoBackupFits"
 

@@ -13,8 +13,8 @@ from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.client.run_specs import with_backup_id
 from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.mappings import value_at
 from cinderbank.runs.state import required
+from cinderbank.text.mappings import value_at
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ from cinderbank.client.restore.choose import Chosen, Selection, choose
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.run_specs import with_backup_id
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 
 class Target[P](Protocol):

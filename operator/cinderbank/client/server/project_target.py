@@ -34,7 +34,7 @@ from cinderbank.client.server.sets import ServerSet
 from cinderbank.errors import InvalidSpec, format_count, format_names
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import RESTORED_BACKUP_ID, RESTORED_FROM
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ from cinderbank.client.server.sets import (
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import RunWarning
 from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG, is_root_disk_id, run_from_tags
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MAX_TIME_BACK = timedelta(hours=60)
 """Between two and three daily runs. Counting runs is not enough, because retention deletes the incomplete ones."""

@@ -11,7 +11,6 @@ from cinderbank.bank.catalog import divergence, name_resolution, selector
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
 from cinderbank.bank.catalog.runs import ExpectedVolumes, Run, is_complete, server_group
-from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, RunWarning, VolumeId
 from cinderbank.lineage import (
@@ -26,7 +25,8 @@ from cinderbank.lineage import (
     owner_tag,
     root_disk_id,
 )
-from cinderbank.time_format import format_time
+from cinderbank.text.durations import format_spec_duration
+from cinderbank.text.time_format import format_time
 
 MAX_SET_LAG = timedelta(days=1)
 """A server whose newest set is further behind those of other servers has probably been deleted."""

@@ -27,7 +27,7 @@ from cinderbank.kube.objects import (
     Name,
     Raw,
 )
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 _NOT_SEEN = "NotSeen"
 _RETENTION = "RetentionApplied"

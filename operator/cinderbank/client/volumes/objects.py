@@ -31,7 +31,7 @@ from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.summaries import child_of
 from cinderbank.lineage import CONSISTENT_TAG
 from cinderbank.policy.volume_selection import POLICY_LABEL
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

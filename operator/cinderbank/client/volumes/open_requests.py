@@ -8,7 +8,7 @@ from cinderbank.client.advice import is_seen
 from cinderbank.client.catalog.sync import can_request_sync
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.summaries import sync_request_of
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 
 class WriteTimes(NamedTuple):

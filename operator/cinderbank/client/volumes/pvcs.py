@@ -11,9 +11,9 @@ from cinderbank.client.volumes.summaries import VolumeSummary
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, Name, Raw
 from cinderbank.kube.pvc.client import quantity_bytes
-from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.pvc.temporary import is_temporary_pvc
+from cinderbank.text.mappings import value_at
 
 _PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 

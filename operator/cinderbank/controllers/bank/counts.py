@@ -17,7 +17,7 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupCount
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw
 from cinderbank.model import seconds_until
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 log = logging.getLogger(__name__)
 

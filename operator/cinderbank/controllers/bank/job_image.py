@@ -3,11 +3,11 @@
 import time
 
 from cinderbank.api.bank_status import MAX_IMAGE_CHARACTERS
-from cinderbank.cache import TtlCache
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.jobs import TEMPLATE
 from cinderbank.kube.paths import namespace_path
+from cinderbank.system.cache import TtlCache
 
 _MAX_AGE_SECONDS = 60.0
 """The banks of all namespaces share one read."""

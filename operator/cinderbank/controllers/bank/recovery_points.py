@@ -9,7 +9,6 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any
 
-from cinderbank import velero
 from cinderbank.api.backup_bank import MAX_CATALOG_ENTRIES, BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, CountsStatus
 from cinderbank.api.recovery_point import (
@@ -30,6 +29,7 @@ from cinderbank.controllers.bank.divergence import DivergenceFinder
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
+from cinderbank.kube import velero
 from cinderbank.kube.client import KubeApi, create_object, find_object
 from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw
 from cinderbank.kube.paths import kind_path, object_path
@@ -38,7 +38,7 @@ from cinderbank.kube.summaries import sync_request_of
 from cinderbank.model import API_VERSION, parse_duration, seconds_until, truncate_text
 from cinderbank.ports.bank import CatalogFilter, NewestBackups, ReadableBackup, UnreadableBackup
 from cinderbank.ports.clock import Clock
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ from datetime import datetime
 from cinderbank.api.bank_status import BackupBankStatus, SizeStatus
 from cinderbank.facts import JobFailed
 from cinderbank.ports.jobs import GcEnded
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 
 
 def with_measured_size(status: BackupBankStatus, job: GcEnded | JobFailed, now: datetime) -> BackupBankStatus:

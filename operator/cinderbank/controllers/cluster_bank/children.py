@@ -7,11 +7,11 @@ deletes a bank while its runs still need it.
 from collections.abc import Mapping
 from contextlib import suppress
 
-from cinderbank import velero
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.view import AnyKind, BackupBank, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.errors import Conflict, InvalidSpec
+from cinderbank.kube import velero
 from cinderbank.kube.client import KubeApi, create_object
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Key, Raw, key_of
 from cinderbank.kube.paths import object_path

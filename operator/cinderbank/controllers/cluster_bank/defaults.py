@@ -24,8 +24,8 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.work_queue import CONFLICT_SECONDS
-from cinderbank.mappings import value_at
 from cinderbank.ports.clock import Clock
+from cinderbank.text.mappings import value_at
 
 FIRST_BANK_TIMEOUT = timedelta(minutes=5)
 

@@ -19,7 +19,6 @@ from cinderbank.api.cluster_backup_bank import (
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.catalog.selector import DIVERGED
-from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.first_owners import record_unserved_owners
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
@@ -45,6 +44,7 @@ from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
+from cinderbank.system.cache import TtlCache
 
 log = logging.getLogger(__name__)
 

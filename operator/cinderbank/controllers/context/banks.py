@@ -28,7 +28,6 @@ from cinderbank.bank.verify.store_check import (
     validate_reads,
 )
 from cinderbank.bank.visible_bank import restrict, visibility_of
-from cinderbank.cache import Cache
 from cinderbank.controllers.context.bandwidth import bandwidth_share
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
@@ -42,7 +41,8 @@ from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import WebIdentity
-from cinderbank.text_files import decode_text
+from cinderbank.system.cache import Cache
+from cinderbank.text.text_files import decode_text
 
 MAX_KEYS = 16
 """Maximum number of entries in the Secret that spec.encryption.keySecretRef names."""

@@ -14,7 +14,7 @@ from cinderbank.config import CephCluster
 from cinderbank.controllers.context.clouds import CACERT, CloudClients
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNUSABLE, CephAccess
-from cinderbank.text_files import read_pem
+from cinderbank.text.text_files import read_pem
 
 
 def allowed_ceph_keys(

@@ -6,11 +6,9 @@ from datetime import datetime
 from functools import cached_property
 
 from cinderbank import facts
-from cinderbank.address_filter import list_denied_networks
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.cache import Cache, RecentValues
 from cinderbank.config import DEFAULT_CLOUD_REQUESTS_PER_SECOND, CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
@@ -34,6 +32,8 @@ from cinderbank.lineage import BackupOrigin
 from cinderbank.metrics import Metrics
 from cinderbank.model import ApiCondition, find_condition, merge_conditions
 from cinderbank.ports.clock import BackupIdSource, Clock
+from cinderbank.system.address_filter import list_denied_networks
+from cinderbank.system.cache import Cache, RecentValues
 
 MAX_CACHED_ORIGINS = 100_000
 """This many cached backup origins take about 30 MiB."""

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from cinderbank.cache import Cache
 from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
 from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
@@ -17,7 +16,8 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
 from cinderbank.openstack.session import Connection, LoginLimiter, connect, describe_connection, parse_cloud
 from cinderbank.openstack.volume_groups import OpenStackGroups
-from cinderbank.text_files import decode_pem
+from cinderbank.system.cache import Cache
+from cinderbank.text.text_files import decode_pem
 
 CLOUDS_YAML = "clouds.yaml"
 CACERT = "cacert"

@@ -11,7 +11,6 @@ from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.selection_status import SelectionStatus
 from cinderbank.api.view import AnyKind, ClusterBackupBank
 from cinderbank.api.volume_restore import Mappings
-from cinderbank.cache import Cache, TtlCache
 from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.controllers.context.namespace_quota import read_class_types
@@ -25,6 +24,7 @@ from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
 from cinderbank.kube.pvc.volume_owners import VolumeOwners
 from cinderbank.ports.clock import Clock
+from cinderbank.system.cache import Cache, TtlCache
 
 NOT_ALLOWED = "NotAllowedForTeams"
 NOT_SERVED = "NamespaceNotServed"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecret, KubeSecrets
-from cinderbank.process import write_secret_files
-from cinderbank.text_files import decode_pem
+from cinderbank.system.process import write_secret_files
+from cinderbank.text.text_files import decode_pem
 
 MAX_CA_FILE_BYTES = 512 << 10
 """Twice the complete CA bundle of a system."""

@@ -13,7 +13,6 @@ from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
-from cinderbank.cache import TtlCache
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, unrestricted
@@ -57,6 +56,7 @@ from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
 from cinderbank.runs.pvc.temporary import is_files_pvc
 from cinderbank.runs.transport.traits import traits_of
+from cinderbank.system.cache import TtlCache
 
 MAX_AGE_SECONDS = 60.0
 """How long a list of volumes or PVCs is reused, so that 500 policies of a project list its volumes once a minute."""

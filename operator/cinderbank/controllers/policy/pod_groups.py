@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from cinderbank.cache import TtlCache
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.objects import EVICT_SECONDS, PolicyObjects
 from cinderbank.controllers.policy.status import ValidPolicy
@@ -17,6 +16,7 @@ from cinderbank.policy.pod_groups import PodGroups, decide_pod_groups, last_pod_
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import PolicyBackup, Selection
 from cinderbank.runs.pvc.interface import is_object_name
+from cinderbank.system.cache import TtlCache
 
 PODS_NOT_LISTED = "PodsNotListed"
 

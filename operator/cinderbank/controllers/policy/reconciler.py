@@ -91,7 +91,7 @@ from cinderbank.policy.volume_selection import (
     protectable_ids,
     run_number,
 )
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 log = logging.getLogger(__name__)
 

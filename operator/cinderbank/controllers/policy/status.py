@@ -59,7 +59,7 @@ from cinderbank.runs.conditions import (
     retrying_conditions,
     stalled_conditions,
 )
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 # Conditions of a policy. No message has an age or the current time, or the status would be written again and again.
 # | situation | Ready | Reconciling | Stalled | kstatus says |

@@ -37,10 +37,10 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_RESTORE
 from cinderbank.kube.paths import kind_path, pvc_path
 from cinderbank.lineage import PVC_NAME_TAG
-from cinderbank.mappings import value_at
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.state import Phase, required
-from cinderbank.time_format import format_time
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import format_time
 
 _LIVE_AFTER = timedelta(hours=1)
 """A PVC that was restored so long before another is created has gone on without it. A StatefulSet needs only minutes."""

@@ -43,7 +43,7 @@ from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import CSI_DRIVER, ReclaimPolicy
 from cinderbank.runs.state import Phase
 from cinderbank.runs.wait_limits import QUEUE_REASONS
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 log = logging.getLogger(__name__)
 

@@ -9,12 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
-from cinderbank import velero
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.controllers.context.cluster_access import unrestricted
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
+from cinderbank.kube import velero
 from cinderbank.kube.jobs import OBJECT_ANNOTATION
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path

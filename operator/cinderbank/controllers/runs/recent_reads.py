@@ -12,11 +12,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from cinderbank.cache import RecentValues
 from cinderbank.kube.event_order import EventOrder
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import KubeRecords
 from cinderbank.runs.state import RunState
+from cinderbank.system.cache import RecentValues
 
 MAX_AGE_SECONDS = 15.0
 """Also the longest delay until a running Job is sent the S3 keys of a changed Secret."""

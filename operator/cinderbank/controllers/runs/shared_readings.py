@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple, cast
 
-from cinderbank.cache import Cache
 from cinderbank.openstack.rate_limit import LIST_WAIT_SECONDS
 from cinderbank.ports.clock import Clock
+from cinderbank.system.cache import Cache
 
 _MAX_AGE = timedelta(seconds=30)
 """A restore that is planned again after an error must see what the user has corrected."""

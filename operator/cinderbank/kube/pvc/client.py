@@ -16,7 +16,6 @@ from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
-from cinderbank.cache import Cache, RecentValues
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
 from cinderbank.kube.client import KubeApi
@@ -25,7 +24,6 @@ from cinderbank.kube.pvc import rollback_checks
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, read_driver_options, zone_of
 from cinderbank.kube.pvc.mounts import pvcs_of_pod
 from cinderbank.lineage import RESTORED_BACKUP
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.creator import creator_tags
 from cinderbank.runs.pvc.interface import (
@@ -50,7 +48,9 @@ from cinderbank.runs.pvc.interface import (
 )
 from cinderbank.runs.pvc.metadata import PvcMetadata, portable_metadata
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.system.cache import Cache, RecentValues
+from cinderbank.text.mappings import deep_merge
+from cinderbank.text.time_format import parse_time_or_none
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"

@@ -16,7 +16,7 @@ from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, csi_of, quan
 from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.ports.clock import Clock
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from cinderbank.time_format import parse_time_or_none
+from cinderbank.text.time_format import parse_time_or_none
 
 _MAX_AGE = timedelta(seconds=10)
 _capacity_bytes = lru_cache(maxsize=256)(quantity_bytes)

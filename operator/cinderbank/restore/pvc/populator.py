@@ -19,7 +19,7 @@ from cinderbank.facts import RunWarning
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.retry import BackoffCurve
 from cinderbank.runs.state import Phase
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 RETRY_BACKOFF = BackoffCurve(30, 3600)
 WATCHED_SECONDS = 300.0

@@ -12,7 +12,7 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.text_files import read_text
+from cinderbank.text.text_files import read_text
 
 MAX_FILE_BYTES = 1 << 20
 Section = dict[str, str]

@@ -13,7 +13,6 @@ from dataclasses import KW_ONLY, dataclass, field
 
 import urllib3.exceptions as http
 
-from cinderbank.address_filter import AddressDenied
 from cinderbank.bank.store.interface import DataWithheld
 from cinderbank.errors import (
     AuthRefused,
@@ -25,6 +24,7 @@ from cinderbank.errors import (
     Unavailable,
     Unsupported,
 )
+from cinderbank.system.address_filter import AddressDenied
 
 
 @dataclass(frozen=True, slots=True)

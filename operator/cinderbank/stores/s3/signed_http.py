@@ -25,18 +25,18 @@ from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
-from cinderbank.address_filter import install_address_filter
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.bank.store.resources import max_requests
 from cinderbank.errors import InvalidSpec
-from cinderbank.process import secret_files
 from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
 from cinderbank.stores.s3.connections import Connections
 from cinderbank.stores.s3.errors import S3Problem, problem_of_response
 from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
-from cinderbank.text_files import read_pem
+from cinderbank.system.address_filter import install_address_filter
+from cinderbank.system.process import secret_files
+from cinderbank.text.text_files import read_pem
 
 ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"

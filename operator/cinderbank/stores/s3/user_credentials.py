@@ -20,7 +20,7 @@ from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.aws_profile import Profile, ProfileFile, env_value
 from cinderbank.stores.s3.signed_http import DEFAULT_REGION, S3Credentials
 from cinderbank.stores.s3.web_identity import WebIdentity
-from cinderbank.text_files import decode_text
+from cinderbank.text.text_files import decode_text
 
 AWS = "https://s3.amazonaws.com"
 AWS_STS = "https://sts.amazonaws.com"

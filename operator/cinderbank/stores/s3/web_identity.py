@@ -19,10 +19,10 @@ import urllib3
 from minio.credentials.providers import WebIdentityProvider
 
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec
-from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.stores.s3.errors import S3Problem, problem_of_exception, problem_of_response
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location, create_pool
-from cinderbank.text_files import read_text
+from cinderbank.text.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
+from cinderbank.text.text_files import read_text
 
 log = logging.getLogger(__name__)
 

@@ -2,7 +2,7 @@
 
 import re
 
-from cinderbank.text_files import decode_head
+from cinderbank.text.text_files import decode_head
 
 VMDK_DESCRIPTOR = "a VMDK descriptor"
 _XML_ROOT = re.compile(r"(?:\s|<\?.*?\?>|<!--.*?-->|<!DOCTYPE[^>]*>)*+<(?:[\w.-]+:)?([\w.-]+)", re.DOTALL)

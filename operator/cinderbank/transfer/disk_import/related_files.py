@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path, PureWindowsPath
 
-from cinderbank.text_files import decode_head
+from cinderbank.text.text_files import decode_head
 from cinderbank.transfer.disk_import.descriptions import VMDK_DESCRIPTOR, description_kind
 from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, VHD_FOOTER_BYTES, detect_format, vmdk_extents
 

@@ -10,8 +10,8 @@ from cinderbank.client.cluster import new_object
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import kind_path, object_path, pvc_path, secret_path
-from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import BackupTransfer
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.cinder import FakeCinder
 from tests.simulation.invariants.expiry import EXPIRY, NO_BACKLOG
 from tests.simulation.invariants.one_team import asking_for

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.kube.paths import object_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.simulation.invariants.restores import SYNC_MAY_BEGIN, pvc_volumes
 from tests.simulation.support.clock import HOUR, MINUTE
 from tests.simulation.support.cluster import copied, serve

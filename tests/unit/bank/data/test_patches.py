@@ -19,8 +19,8 @@ from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.verify.check import CheckOutcome, CheckPlan, Level
 from cinderbank.client.diagnostics.doctor import examine_objects
 from cinderbank.errors import DataCorrupt, Unavailable
-from cinderbank.mappings import deep_merge
 from cinderbank.ports.jobs import CopyTransfer
+from cinderbank.text.mappings import deep_merge
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME

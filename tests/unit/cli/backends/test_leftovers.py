@@ -14,9 +14,9 @@ from cinderbank.client.clouds import open_connection
 from cinderbank.local.leftovers import delete_leftovers, owner_tag
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.runs import intents
 from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.system.process import SystemClock, UlidGenerator
 from tests.fakes.compute_api import ComputeApi
 from tests.fixtures.cloud import until
 from tests.unit.cli.conftest import VOLUME

@@ -11,7 +11,7 @@ from cinderbank.cli.bank.as_job import run_gc
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import GC, JobEventReader
 from cinderbank.ports.jobs import GcEnded, GcRequest
-from cinderbank.size_format import format_binary_size
+from cinderbank.text.size_format import format_binary_size
 from tests.fakes.backups import SITE
 from tests.golden.make_banks import Story
 from tests.unit.bank.test_upgrade import Golden

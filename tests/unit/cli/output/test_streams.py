@@ -24,7 +24,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli import registry
 from cinderbank.kube.paths import namespace_path, object_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fakes.s3_server import error

@@ -13,8 +13,8 @@ from cinderbank.cli.restore.command import restore
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
 from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
 

@@ -13,8 +13,8 @@ from cinderbank.kube.drill_records import drilled_pvc, drilled_volume_id
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.lineage import CSI_PVC_NAME, CSI_PVC_NAMESPACE
-from cinderbank.mappings import deep_merge
 from cinderbank.policy.volume_selection import POLICY_LABEL
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
 

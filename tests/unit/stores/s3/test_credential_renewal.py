@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank import address_filter
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.logs import redact
 from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, Renewal
@@ -17,6 +16,7 @@ from cinderbank.stores.s3.retries import Retries
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
+from cinderbank.system import address_filter
 from tests.fakes.s3_server import Answer, error, on, serving
 from tests.fakes.sts import ROLE, Expiring, Sts, signer
 from tests.unit.stores.s3.test_tls import write_certificate

@@ -14,9 +14,9 @@ from cinderbank.cli.time_options import parse_moment, read_as_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
 from cinderbank.client.times import parse_exact_time, parse_past_time
 from cinderbank.lineage import restored_volume_metadata
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
-SOURCE = Path(__file__).resolve().parents[2] / "operator/cinderbank"
+SOURCE = Path(__file__).resolve().parents[3] / "operator/cinderbank"
 MOMENT = datetime(2025, 10, 26, 0, 30, 5, 900_000, UTC)  # clocks in Paris show this hour twice
 
 OTHER_FORMAT = re.compile(

@@ -1,6 +1,6 @@
 """Tests the cache that is limited by number and by weight."""
 
-from cinderbank.cache import Cache
+from cinderbank.system.cache import Cache
 
 
 def test_the_heaviest_go_first() -> None:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.text_files import read_text
+from cinderbank.text.text_files import read_text
 
 MAX_DEPTH = 20
 """PyYAML's time grows with the square of the depth: six seconds for 5000 brackets."""

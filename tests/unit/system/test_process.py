@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.process import private_folder, secret_files
+from cinderbank.system.process import private_folder, secret_files
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 HOLD = """
 import sys, time
-from cinderbank.process import private_folder
+from cinderbank.system.process import private_folder
 with private_folder() as folder:
     (folder / "secret").write_text("x")
     print(folder, flush=True)
