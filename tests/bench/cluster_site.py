@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
-from cinderbank.cli.init_cluster import DEFAULT_BANK
+from cinderbank.cli.init.cluster_bank import DEFAULT_BANK
 from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import kind_path, namespace_path, object_path

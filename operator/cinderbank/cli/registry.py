@@ -49,7 +49,7 @@ SECTIONS = {
         "support-bundle": CliCommand("support_bundle", "collect objects and logs in one archive, without secrets"),
     },
     "Set up": {
-        "init": CliCommand("init", "create the Secrets and the BackupBank of a namespace"),
+        "init": CliCommand("init.command", "create the Secrets and the BackupBank of a namespace"),
         "bank policy": CliCommand("bank.policy", "print a least-privilege S3 policy or the lifecycle rule"),
         "bank verify-store": CliCommand("bank.verify_store", "test whether an object store is suitable for a bank"),
         "completion": CliCommand("completion", "print the shell completion script"),

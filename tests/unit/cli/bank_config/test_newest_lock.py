@@ -6,8 +6,8 @@ import pytest
 
 from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.cli import init_lock
 from cinderbank.cli.bank_config.newest_lock import find_newest_lock
+from cinderbank.cli.init import object_lock
 from tests.fakes.locked_site import DAY, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
 
@@ -46,5 +46,5 @@ def test_forged_days_do_not_exceed_the_lock():
 
 def test_init_proposes_and_prints_it(capsys):
     site = site_with(LOCK)
-    assert init_lock.propose([site.store], "second", is_dry_run=True) == LOCK
+    assert object_lock.propose([site.store], "second", is_dry_run=True) == LOCK
     assert "--lock Compliance --lock-days 30" in capsys.readouterr().err

@@ -1,19 +1,16 @@
 """`cinderbank init`: creates or changes a BackupBank and its Secrets. It tries all credentials before it stores any."""
 
-import os
 import sys
-import time
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import BackupBank, view_as
-from cinderbank.bank.history.point_in_time import format_exact_time
+from cinderbank.api.view import BackupBank
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.cli import init_cluster, init_failover, init_key, init_lock, init_run, kube_context
+from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import start
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
@@ -30,11 +27,14 @@ from cinderbank.cli.command import (
 )
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.init_cloud import CloudSecret, plan_cloud_secret
-from cinderbank.cli.init_options import InitOptions
-from cinderbank.cli.init_s3_keys import S3_KEYS
-from cinderbank.cli.init_secrets import store_secrets
-from cinderbank.cli.init_store import BankPlan, plan_bank
+from cinderbank.cli.init import cluster_bank, failover, first_run, key_secret, object_lock
+from cinderbank.cli.init.bank_object import VALIDATION_SECONDS, await_bank, put_bank
+from cinderbank.cli.init.bank_plan import BankPlan, plan_bank
+from cinderbank.cli.init.bank_spec import build_spec, with_complete_location
+from cinderbank.cli.init.cloud_secret import CloudSecret, plan_cloud_secret
+from cinderbank.cli.init.options import InitOptions
+from cinderbank.cli.init.s3_keys import S3_KEYS
+from cinderbank.cli.init.stored_secrets import store_secrets
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.time_options import BUCKET_TIME
@@ -43,15 +43,12 @@ from cinderbank.client.cluster import CLOUD_ANNOTATION, DEFAULT_CLUSTER_BANK, Cl
 from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
 from cinderbank.client.policy.specs import parse_labels
 from cinderbank.client.policy.updates import change_spec
-from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.model import API_VERSION
-from cinderbank.stores.s3.user_credentials import SCHEME, aws_endpoint, find_store_settings, split_url
 from cinderbank.text.mappings import deep_merge
 
 _S3_ONLY = "The operator needs S3; a bank in a directory needs no init (docs/directory-banks.md)"
-VALIDATION_SECONDS = 180.0
 
 
 def _file_option(name: str, text: str) -> Option:
@@ -197,18 +194,18 @@ def init(arguments: InitOptions) -> int:
 
 def _init_cluster(arguments: InitOptions) -> int:
     name = arguments.bank or DEFAULT_CLUSTER_BANK
-    cluster, old = init_cluster.find_parent(arguments, name)
+    cluster, old = cluster_bank.find_parent(arguments, name)
     kube_context.announce()
     say(f"The Secrets belong in the operator's namespace, {cluster.namespace}.")
-    arguments = _with_complete_location(arguments, is_new=old is None)
-    before = old and init_cluster.as_bank(old)
-    fields = [(field, value) for path, value in arguments.set if (field := init_cluster.bank_field(path))]
-    bank_spec = _build_spec(replace(arguments, set=fields), name, before)
-    spec = init_cluster.parent_spec(cluster, arguments, name, bank_spec, old)
+    arguments = with_complete_location(arguments, is_new=old is None)
+    before = old and cluster_bank.as_bank(old)
+    fields = [(field, value) for path, value in arguments.set if (field := cluster_bank.bank_field(path))]
+    bank_spec = build_spec(replace(arguments, set=fields), name, before)
+    spec = cluster_bank.parent_spec(cluster, arguments, name, bank_spec, old)
     starts_run = arguments.now
     if starts_run:
-        spec = init_run.with_new_trigger(cluster, name, spec)
-    chooses_key_secret = init_key.chooses_secret(arguments, before)
+        spec = first_run.with_new_trigger(cluster, name, spec)
+    chooses_key_secret = key_secret.chooses_secret(arguments, before)
     plan = plan_bank(cluster, arguments, spec["bank"], before, chooses_key_secret=chooses_key_secret)
     spec = spec | {"bank": plan.spec}
     cloud = plan_cloud_secret(cluster, arguments, spec["cloudCredentialsRef"], is_new=old is None)
@@ -218,15 +215,15 @@ def _init_cluster(arguments: InitOptions) -> int:
         if starts_run:
             say("Applying this manifest starts a run. Remove spec.policy.trigger before you store it in Git.")
         return start(cluster, [body], arguments)
-    if plan.needs_consent and not confirm(init_lock.QUESTION, arguments):
+    if plan.needs_consent and not confirm(object_lock.QUESTION, arguments):
         say("Nothing was changed.")
         return FAILED
     store_secrets(cluster, deep_merge(plan.secrets, cloud.complete(cluster)))
     written = change_spec(cluster, old, spec, ClusterBackupBankSpec) if old else cluster.create(body)
-    ready = init_cluster.await_parent(cluster, written, VALIDATION_SECONDS, arguments.output)
+    ready = cluster_bank.await_parent(cluster, written, VALIDATION_SECONDS, arguments.output)
     if ready is None:
         return FAILED
-    code = init_run.report_run(cluster, ready) if starts_run else OK
+    code = first_run.report_run(cluster, ready) if starts_run else OK
     say("Next: `cinderbank get -A` shows which PVCs are protected.")
     return code
 
@@ -259,7 +256,7 @@ def _fail_over(source: str, arguments: InitOptions) -> int:
             backups, is_complete = [], False
         started += [(cluster, backups, own)] if backups else []
         failed += [] if is_complete else [cluster.namespace]
-    return init_failover.wait_for_backups(started, failed, arguments)
+    return failover.wait_for_backups(started, failed, arguments)
 
 
 def _fail_over_namespace(
@@ -270,14 +267,14 @@ def _fail_over_namespace(
         raise InvalidSpec(
             f"{title(template)} is a point-in-time view of its bucket; create a new bank (docs/stolen-keys.md)"
         )
-    restores = init_failover.restores_from(cluster, BackupBank(template).metadata.name, site, name)
+    restores = failover.restores_from(cluster, BackupBank(template).metadata.name, site, name)
     if (written := _write_bank(cluster, name, arguments, template)) is None:
         return [], arguments.dry_run
     bank, credentials = written
     if not is_ready(bank):
         print_labeled((line for each in find_problems(bank) for line in problem_lines(each)), sys.stderr)
         return [], False
-    return init_failover.run_policies(cluster, name, credentials, restores, arguments)
+    return failover.run_policies(cluster, name, credentials, restores, arguments)
 
 
 def _write_bank(
@@ -293,13 +290,13 @@ def _write_bank(
         )
     if template:
         base = deep_merge(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
-    arguments = _with_complete_location(arguments, is_new=base is None)
-    spec = _build_spec(arguments, name, base)
+    arguments = with_complete_location(arguments, is_new=base is None)
+    spec = build_spec(arguments, name, base)
     credentials = arguments.credentials or cluster.credentials(base or {})
     if arguments.nodes_cloud is not None:
         nodes = credentials.get("nodesCloudName", f"{credentials['cloudName']}-nodes")
         credentials = deep_merge(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
-    plan = plan_bank(cluster, arguments, spec, old, chooses_key_secret=init_key.chooses_secret(arguments, base))
+    plan = plan_bank(cluster, arguments, spec, old, chooses_key_secret=key_secret.chooses_secret(arguments, base))
     cloud = plan_cloud_secret(cluster, arguments, credentials, is_new=old is None)
     if arguments.dry_run:
         say(
@@ -307,121 +304,15 @@ def _write_bank(
             f" {cluster.namespace}. Nothing was changed."
         )
         return None
-    if plan.needs_consent and not confirm(init_lock.QUESTION, arguments):
+    if plan.needs_consent and not confirm(object_lock.QUESTION, arguments):
         say("Nothing was changed.")
         return None
     store_secrets(cluster, deep_merge(plan.secrets, cloud.complete(cluster)))
     notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # fixing another Secret keeps the default
         notes[CLOUD_ANNOTATION] = format_credentials(credentials)
-    return _await_bank(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, plan.spec)), credentials
+    return await_bank(cluster, put_bank(cluster, old, {"name": name, "annotations": notes}, plan.spec)), credentials
 
 
 def _format_secrets(plan: BankPlan, cloud: CloudSecret) -> str:
     return ", ".join(dict.fromkeys([*plan.secrets, cloud.name]))
-
-
-def _with_complete_location(arguments: InitOptions, *, is_new: bool) -> InitOptions:
-    """Split an s3:// URL in --bucket. For a new bank without --endpoint, use the defaults of the S3 clients."""
-    given = arguments.bucket or ""
-    if is_url := given.lower().startswith(SCHEME):
-        bucket, prefix, query = split_url(given)
-        if query or (prefix and arguments.prefix):
-            raise InvalidSpec("--bucket: give only bucket and prefix in the s3:// URL, and the prefix only once")
-        arguments = replace(arguments, bucket=bucket, prefix=prefix or arguments.prefix)
-    if not is_new or not arguments.bucket or arguments.endpoint:
-        return arguments
-    store = find_store_settings()
-    return replace(
-        arguments,
-        endpoint=store.endpoint or (aws_endpoint(arguments.region or store.region) if is_url else None),
-        region=arguments.region or store.region or None,
-        ca_file=arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None),
-    )
-
-
-def _build_spec(arguments: InitOptions, name: str, old: Raw | None) -> Raw:
-    required = {"--site": arguments.site, "--endpoint": arguments.endpoint, "--bucket": arguments.bucket}
-    if old is None and (missing := [flag for flag, value in required.items() if not value]):
-        raise InvalidSpec(f"a new bank needs {', '.join(missing)}; `cinderbank init --help` has an example")
-    references = {
-        "s3": {
-            "credentialsSecretRef": {"name": f"{name}-s3"},
-            "caSecretRef": arguments.ca_file and {"name": f"{name}-s3"},
-        },
-        "encryption": arguments.key_file and {"keySecretRef": {"name": f"{name}-key"}},
-    }
-    given = {
-        "s3.endpoint": arguments.endpoint,
-        "s3.bucket": arguments.bucket,
-        "s3.prefix": arguments.prefix,
-        "s3.region": arguments.region,
-    }
-    given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
-    mode, days, at = arguments.lock, arguments.lock_days, arguments.bucket_time
-    given |= {"lock.mode": mode, "lock.days": str(days) if days else None, "at": format_exact_time(at) if at else None}
-    if at:
-        given["accessMode"] = "ReadOnly"
-    if (mode is None) != (days is None) and BackupBank(old).spec.lock is None:
-        raise InvalidSpec("give --lock and --lock-days together, such as --lock Compliance --lock-days 30")
-    fields = [(path, value) for path, value in given.items() if value is not None]
-    spec = with_fields(
-        BACKUP_BANK, deep_merge(deep_merge({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
-    )
-    if spec["s3"].get("webIdentity"):
-        if arguments.access_key_id_file or arguments.secret_access_key_file or arguments.session_token_file:
-            raise InvalidSpec(
-                "a bank with s3.webIdentity stores no S3 credentials; to store them, add `--set s3.webIdentity=`"
-            )
-        spec["s3"].pop("credentialsSecretRef", None)
-    bank, wanted = BackupBank(old), _immutable_fields(view_as(BackupBankSpec, spec))
-    if bank.status.bank_id and (bank.spec.at is None) != ("at" not in spec):
-        raise InvalidSpec(
-            f"spec.at cannot be added to or removed from bank/{name}; create another bank with --bank NAME"
-        )
-    for path, before in _immutable_fields(bank.spec).items():
-        if bank.status.bank_id and before != wanted[path]:
-            remedy = "create another bank with --bank NAME"
-            if arguments.cluster:
-                remedy = "create the ClusterBackupBank again (docs/copies.md#move-a-clusterbackupbank)"
-            raise InvalidSpec(f"{path} of bank/{name} is {before or ''!r} and cannot be changed; {remedy}")
-    return spec
-
-
-def _immutable_fields(spec: BackupBankSpec) -> dict[str, str | None]:
-    """Return the fields that cannot be changed once the operator has opened the bank."""
-    return {"site": spec.site, "s3.bucket": spec.s3.bucket, "s3.prefix": spec.s3.prefix}
-
-
-def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Raw:
-    if old is not None:
-        path, before = cluster.path(old), old["metadata"]
-        metadata = metadata | {"labels": before.get("labels", {})}
-        if BackupBank(old).status.bank_id:
-            changes = [
-                {"op": "test", "path": "/metadata/generation", "value": before["generation"]},
-                {"op": "add", "path": "/metadata/annotations", "value": metadata["annotations"]},
-                {"op": "replace", "path": "/spec", "value": spec},
-            ]
-            return cluster.api.json_patch(path, changes, "cinderbank-init")
-        # The bank was never opened, so nothing is lost. Only a new object can have another bucket, prefix or site.
-        cluster.api.delete(path, before["uid"], before["resourceVersion"])
-    return cluster.create({"apiVersion": API_VERSION, "kind": BACKUP_BANK, "metadata": metadata, "spec": spec})
-
-
-def _await_bank(cluster: Cluster, bank: Raw) -> Raw:
-    """Return the BackupBank once it is ready with a synced catalog, a new validation has failed, or time is up."""
-    say(f"Waiting for the operator to validate {title(bank)}.")
-    deadline = time.monotonic() + VALIDATION_SECONDS
-
-    def is_settled(raw: Raw) -> bool:
-        current = BackupBank(raw)
-        generation, catalog = current.metadata.generation, current.status.catalog
-        if current.status.observed_generation != generation:
-            return any(each.reason == "NotSeen" for each in find_problems(raw))
-        if not is_ready(raw):
-            return bool(raw["status"] != bank.get("status"))
-        is_read = catalog is not None and catalog.observed_generation == generation and not catalog.pending
-        return is_read or current.spec.catalog.suspend
-
-    return next(raw for [raw] in cluster.follow([bank]) if is_settled(raw) or time.monotonic() > deadline)

@@ -7,8 +7,8 @@ from itertools import count
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey, KeyListing, parse_kek
-from cinderbank.cli.init_options import InitOptions
-from cinderbank.cli.init_secrets import SecretData
+from cinderbank.cli.init.options import InitOptions
+from cinderbank.cli.init.stored_secrets import SecretData
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec

@@ -11,7 +11,7 @@ from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.init_failover import START_TIMEOUT_SECONDS
+from cinderbank.cli.init.failover import START_TIMEOUT_SECONDS
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.protection import pvc_verdicts

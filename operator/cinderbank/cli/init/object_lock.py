@@ -11,7 +11,7 @@ from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.cli.bank_config.newest_lock import find_newest_lock
 from cinderbank.cli.bank_config.warnings import lock_warning
-from cinderbank.cli.init_options import InitOptions
+from cinderbank.cli.init.options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.kube.objects import Raw

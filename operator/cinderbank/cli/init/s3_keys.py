@@ -4,7 +4,7 @@ import os
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN
 from cinderbank.api.view import BackupBank
-from cinderbank.cli.init_options import InitOptions
+from cinderbank.cli.init.options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec

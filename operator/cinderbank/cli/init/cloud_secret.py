@@ -6,9 +6,14 @@ from dataclasses import dataclass, field
 
 import yaml
 
-from cinderbank.cli.init_credential import ALTERNATIVES, PasswordLogin, credential_of_init, obtain_credential
-from cinderbank.cli.init_options import InitOptions
-from cinderbank.cli.init_secrets import SecretData, tolerate_unreachable
+from cinderbank.cli.init.application_credential import (
+    ALTERNATIVES,
+    PasswordLogin,
+    credential_of_init,
+    obtain_credential,
+)
+from cinderbank.cli.init.options import InitOptions
+from cinderbank.cli.init.stored_secrets import SecretData, tolerate_unreachable
 from cinderbank.cli.output.formats import say
 from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import Cluster

@@ -9,7 +9,7 @@ from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
 from cinderbank.cli.backends.in_cluster import watch
 from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.init_options import InitOptions
+from cinderbank.cli.init.options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_MAY_BE_FULL

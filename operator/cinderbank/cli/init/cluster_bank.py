@@ -9,7 +9,7 @@ from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackup
 from cinderbank.api.view import EPOCH, BackupBank, ClusterBackupBank, VolumeBackup
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.doctor import print_findings
-from cinderbank.cli.init_options import InitOptions
+from cinderbank.cli.init.options import InitOptions
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import DEFAULT_CLUSTER_BANK, Cluster, parse_credentials, title

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 import yaml
 
 from cinderbank.cli import kube_context
-from cinderbank.cli.init_secrets import create_namespace, delete_if_empty, write_secret
+from cinderbank.cli.init.stored_secrets import create_namespace, delete_if_empty, write_secret
 from cinderbank.cli.output.formats import say
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import Cluster

@@ -20,11 +20,11 @@ from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.object_lock.locks import require_enabled
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.cli import init_key, init_lock
 from cinderbank.cli.bank_config.warnings import first_key_warning, new_bank_warning
-from cinderbank.cli.init_options import InitOptions
-from cinderbank.cli.init_s3_keys import choose_s3_keys
-from cinderbank.cli.init_secrets import SecretData, tolerate_unreachable
+from cinderbank.cli.init import key_secret, object_lock
+from cinderbank.cli.init.options import InitOptions
+from cinderbank.cli.init.s3_keys import choose_s3_keys
+from cinderbank.cli.init.stored_secrets import SecretData, tolerate_unreachable
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.controllers.context.banks import s3_location_of
@@ -73,17 +73,17 @@ def plan_bank(
         needs_keys = chooses_key_secret or (arguments.cluster and is_first_init)
         keys = _keys_in_bank(stores if needs_keys and not bank.at else [])
         proposed = None
-        if init_lock.may_propose(arguments, bank, old):
-            proposed = init_lock.propose(stores, bank.site, is_dry_run=arguments.dry_run)
+        if object_lock.may_propose(arguments, bank, old):
+            proposed = object_lock.propose(stores, bank.site, is_dry_run=arguments.dry_run)
     if proposed:
         spec = spec | {"lock": {"mode": proposed.mode.value, "days": proposed.days}}
     if chooses_key_secret and arguments.key_file:
-        spec = init_key.with_own_secret(cluster, spec, read_key_file(arguments.key_file), keys)
+        spec = key_secret.with_own_secret(cluster, spec, read_key_file(arguments.key_file), keys)
     bank = BackupBankSpec.read(spec, "spec")
     secrets = _new_entries(arguments, bank, access, authorities)
     if arguments.cluster and is_first_init:
-        init_key.require_key(cluster, bank, secrets, keys)
-    is_irreversible = init_lock.warn_about_lock(bank, BackupBank(old).spec)
+        key_secret.require_key(cluster, bank, secrets, keys)
+    is_irreversible = object_lock.warn_about_lock(bank, BackupBank(old).spec)
     return BankPlan(spec, secrets, needs_consent=is_irreversible or proposed is not None)
 
 
