@@ -1,6 +1,6 @@
 """Deals with what version 0.1.0 left in a bank, or still writes at a site that is not upgraded.
 
-    objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, maintenance.repair
+    objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, maintenance.second_copies
     tombstones without a cause      deletions without a deletion record             `second_copies`, maintenance.first_format
     proofs                          a difference becomes the report of a drill      `take_over_proofs`
 

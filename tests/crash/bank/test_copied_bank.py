@@ -8,7 +8,8 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef
-from cinderbank.bank.maintenance.repair import DefectKind, Repair
+from cinderbank.bank.maintenance.defects import DefectKind
+from cinderbank.bank.maintenance.repair import Repair
 from tests.crash.bank.actors import Invariant, committed_backups, run_gc, write
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.backups import BACKUP as OLD

@@ -12,8 +12,9 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.records import VOID_RECORD, SessionIntent, Tombstone, canonical_json
+from cinderbank.bank.maintenance.defects import DefectKind
 from cinderbank.bank.maintenance.gc import GcRules, collect
-from cinderbank.bank.maintenance.repair import DefectKind, Repair
+from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.salvage.backup import BackupSalvage

@@ -17,7 +17,7 @@ from itertools import groupby
 from cinderbank.bank import first_format, layout
 from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
-from cinderbank.bank.maintenance import repair, stale_listings
+from cinderbank.bank.maintenance import second_copies, stale_listings
 from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE
 from cinderbank.bank.maintenance.freeing import MAX_OTHER_BACKUPS
 from cinderbank.bank.maintenance.references import (
@@ -176,7 +176,7 @@ class GarbageCollector:
         if not rules.dry_run:
             self._read_store_clock()
             self._progress("looking for lost copies")
-            report.mended_copies = repair.repair_copies(self._store, self._keys)
+            report.mended_copies = second_copies.repair_copies(self._store, self._keys)
         self._progress("checking heartbeats")
         ended, stale = self._end_dead_sessions()
         self._progress("listing the bank")

@@ -32,7 +32,9 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import may_be_chunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, ObjectSet, StoredObject
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.maintenance.second_copies import CopyComparer
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing, SessionStart, list_start
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet

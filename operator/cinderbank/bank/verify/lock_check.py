@@ -13,7 +13,7 @@ from cinderbank.bank.format.index import ObjectSet
 from cinderbank.bank.format.records import DeclaredLock
 from cinderbank.bank.history.point_in_time import VersionView
 from cinderbank.bank.layout import AttemptRef, CommitKey
-from cinderbank.bank.maintenance.repair import Defect, DefectKind
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
 from cinderbank.bank.object_lock.locks import PARALLEL_LOCK_REQUESTS, index_parts
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, run_parallel

@@ -12,7 +12,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog.listing import BackupFilter, list_backup_keys
 from cinderbank.bank.format.records import TombstoneCause
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.repair import Defect, DefectKind
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.bank.store.versions import HISTORY_ADVICE

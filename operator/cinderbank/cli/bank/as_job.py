@@ -10,8 +10,8 @@ from itertools import islice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.maintenance.defects import Defect
 from cinderbank.bank.maintenance.gc import GcRules, collect
-from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.bank.verify.store_check import require_consistent_store

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.repair import Defect
+from cinderbank.bank.maintenance.defects import Defect
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.cli.bank.arguments import (

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
-from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.maintenance.second_copies import CopyComparer
 from cinderbank.bank.metadata.state import REPAIR
 from cinderbank.bank.store.interface import read_clock
 from cinderbank.bank.verify.store_check import require_consistent_store

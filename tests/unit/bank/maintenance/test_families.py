@@ -7,7 +7,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import MAX_DELETION_RECORD_IDS, DeletionRecord
 from cinderbank.bank.maintenance import freeing, gc
-from cinderbank.bank.maintenance.repair import DefectKind
+from cinderbank.bank.maintenance.defects import DefectKind
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.families import read_family
 from cinderbank.bank.salvage.backup import BackupSalvage

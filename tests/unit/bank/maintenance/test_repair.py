@@ -9,9 +9,9 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import VOID_RECORD, BaseRef, SessionIntent, Tombstone, TombstoneCause
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import repair, second_copies
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
 from cinderbank.bank.maintenance.gc import collect
-from cinderbank.bank.maintenance.repair import Defect, DefectKind
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.facts import VolumeId
@@ -34,7 +34,7 @@ def store() -> MemoryStore:
     found = MemoryStore()
     back_up(found, CONTENT)
     found.now += timedelta(days=3)
-    repair.repair_copies(found)
+    second_copies.repair_copies(found)
     return found
 
 
@@ -59,7 +59,7 @@ def test_each_copy_comes_back_byte_for_byte(store: MemoryStore) -> None:
             [told] = run(store, mends=False)
             assert (told.kind, told.key, store.objects) == (DefectKind.COPY, key, damaged)
             if harm != "changed":
-                assert repair.repair_copies(store) == 1
+                assert second_copies.repair_copies(store) == 1
             else:
                 run(store)
             assert store.objects == whole, (key, harm)
@@ -74,18 +74,18 @@ def test_copies_of_a_backup_that_is_deleted_meanwhile_stay_away(store: MemorySto
             bank_on(store).delete(SITE, BACKUP)
 
     store.before_request = delete_meanwhile
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     assert not [key for key in store.objects if "/seals/" in key]
 
 
 def test_a_removed_key_never_comes_back() -> None:
     store, kek = MemoryStore(), KeyEncryptionKey(bytes(range(32)))
     back_up(store, CONTENT, keks=[kek])
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     [wrapped] = [key for key in store.objects if layout.parse_wrapped_key(key)]
     del store.objects[wrapped]
     store.objects[layout.retired_key(kek.id)] = b"{}"
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     assert wrapped not in store.objects
 
 
@@ -225,7 +225,7 @@ def test_the_tombstone_of_another_backup_does_not_move_a_session_to_its_volume()
         volume.write(number * CHUNK, b"x" * CHUNK)
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     assert run(store) == []
     other = VolumeId(READER)
     store.put(layout.tombstone(SITE, BACKUPS[0]), Tombstone(other, TombstoneCause.DELETED).dump())
@@ -241,7 +241,7 @@ def test_backups_that_have_lost_their_commit_records_and_a_deletion_record_are_m
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
     store.now += timedelta(days=3)
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     for key in [key for key in store.objects if "/rolls/" in key or "/seals/" in key]:
         del store.objects[key]
     for mends in (False, True):
@@ -261,7 +261,7 @@ def test_an_object_that_is_larger_than_any_of_ours_stops_nothing(part: str) -> N
         volume.write(number * CHUNK, b"x" * CHUNK)
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     whole = dict(store.objects)
     first = next(key for key in sorted(whole) if part in key and "/second/" not in key)
     store.objects[first] = bytes(20 << 20)

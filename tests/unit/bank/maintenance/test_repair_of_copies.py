@@ -5,7 +5,8 @@ from itertools import product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.repair import Repair, repair_copies
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.maintenance.second_copies import repair_copies
 from tests.crash.bank.whole_bank import DISK, PARIS, WholeBank, copy_of, make, numbered
 from tests.fakes.backups import rotate_kek
 from tests.sweeps import sampled

@@ -14,7 +14,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.history.losses import BackupIntegrity, BankHistory, best_recovery_time
 from cinderbank.bank.history.point_in_time import FirstVersionView
-from cinderbank.bank.maintenance.repair import DefectKind
+from cinderbank.bank.maintenance.defects import DefectKind
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import report_drill
 from cinderbank.bank.metadata.keyring import add_kek, check_keys

@@ -16,8 +16,9 @@ from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import CommitRecord, with_sum
+from cinderbank.bank.maintenance.defects import DefectKind
 from cinderbank.bank.maintenance.gc import GcRules, collect
-from cinderbank.bank.maintenance.repair import DefectKind, Repair
+from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.metadata import state
 from cinderbank.bank.object_lock.locks import LockSetting, lock_entire_backup
 from cinderbank.bank.store.versions import LockMode, LockRetention

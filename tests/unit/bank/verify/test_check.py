@@ -12,7 +12,7 @@ from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.errors import SourceGone, Unavailable
@@ -203,7 +203,7 @@ def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemorySto
     lost = report if which == "first" else layout.second_copy(report)
     body = store.objects.pop(lost)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
-    assert repair.repair_copies(store) == 1
+    assert second_copies.repair_copies(store) == 1
     assert store.objects[lost] == body
 
 

@@ -15,7 +15,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from cinderbank.cli import exit_codes
 from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
 from tests.fakes.s3_server import S3Server
@@ -45,7 +45,7 @@ def example_bank(s3: S3Server) -> Volume:
 def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     volume = example_bank(s3)
     text, told = PAGE.read_text(), []
-    repair.repair_copies(s3.store)
+    second_copies.repair_copies(s3.store)
 
     def answer(found: re.Match[str]) -> str:
         if "--level full" in found["command"]:

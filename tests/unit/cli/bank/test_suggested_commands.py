@@ -13,7 +13,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
@@ -42,7 +42,7 @@ def bank(s3: S3Server, tmp_path: Path) -> S3Server:
     store.objects[layout.commit_record(SITE, BACKUP, VOLUME)] = VOID_RECORD.dump()
     store.modified[layout.commit_record(SITE, BACKUP, VOLUME)] = store.now
     store.put(layout.chunk(SITE, BACKUP, 1, 0), b"?" * 100)
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     store.now = datetime.now(UTC)
     return s3
 
