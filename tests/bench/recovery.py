@@ -69,8 +69,8 @@ def verify_volumes(pvcs: Sequence[Pvc], pvs: Sequence[Object], images: Mapping[s
     the content of each existing volume, by its ID."""
     reserved = []
     for pv in pvs:
-        the_pvc = pv["spec"]["claimRef"]
-        pvc = Pvc(the_pvc["namespace"], the_pvc["name"])
+        reference = pv["spec"]["claimRef"]
+        pvc = Pvc(reference["namespace"], reference["name"])
         image = images.get(pv["spec"]["csi"]["volumeHandle"])
         if image is None or not recovery_bank.has_content_of(pvc, image):
             raise ValueError(f"the volume for {pvc.namespace}/{pvc.name} does not have its data")

@@ -176,4 +176,4 @@ def run(
             raise AssertionError("it stopped before it was expected to")
         simulation.clock.advance(result.requeue_after_seconds)
     tail = [(r.step, r.error, r.requeue_after_seconds) for r in simulation.results[-8:]]
-    raise AssertionError(f"it does not converge; the last ticks: {tail}")
+    raise AssertionError(f"it does not converge; the last reconciliations: {tail}")

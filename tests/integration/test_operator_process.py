@@ -309,7 +309,7 @@ def test_500_objects_at_start_stay_within_bounds(site: RealSite, crowd: Namespac
         spec = {"cloudCredentialsRef": {"secretName": "absent", "cloudName": "x"}}
         crowd.apply(backup("works", source={"volumeID": VOLUME}, **spec))
         crowd.wait("vbk", "works", lambda o: "absent" in str(o.get("status")), seconds=LIMIT_SECONDS)
-        until(lambda: reconciliations(running.fetch("/metrics")), LIMIT_SECONDS, "its tick in the metrics")
+        until(lambda: reconciliations(running.fetch("/metrics")), LIMIT_SECONDS, "its reconciliation in the metrics")
         page = running.fetch("/metrics")
         assert reconciliations(page) < MANY / 10, "those of the one that works, tried again"
         assert running.process is not None

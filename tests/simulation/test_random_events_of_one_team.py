@@ -171,7 +171,7 @@ MUTANTS = {
     "an existing volume counts as deleted": (
         "controllers/policy/adoption.py",
         "find_gone_volumes",
-        "{volumes[0].id: tick.now}",
+        "{volumes[0].id: state.now}",
         "expiry",
         EXPIRE,
     ),

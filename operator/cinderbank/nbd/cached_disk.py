@@ -153,7 +153,7 @@ class CachedDisk:
         slot.streak = previous.streak + 1
         if previous.streak > 1:  # evict streamed data first: unlike file system metadata, it is rarely reread
             self._slots.move_to_end(earlier, last=False)
-        states, minimum = [limiter.state for limiter in self._reader.lines], min(NEARBY_READ_AHEAD, self._max_ahead)
+        states, minimum = [limiter.state for limiter in self._reader.limiters], min(NEARBY_READ_AHEAD, self._max_ahead)
         window = concurrency.chunks_in_flight(
             states, chunk_bytes=self._geometry.chunk_bytes, minimum=minimum, maximum=self._max_ahead
         )

@@ -226,8 +226,8 @@ def test_the_start_time_is_that_of_the_process(supervisor: Supervisor, tmp_path:
 
     assert own is not None and began is not None
     assert started_at(own) < began
-    reconcile = 0.1  # the kernel says the start in 1/100 s, and the uptime too
-    assert before - reconcile <= began <= time.time() + reconcile
+    jiffy = 0.1  # the kernel says the start in 1/100 s, and the uptime too
+    assert before - jiffy <= began <= time.time() + jiffy
 
 
 def test_a_service_is_recorded_only_after_it_has_entered_the_namespace(supervisor, tmp_path):

@@ -5,7 +5,6 @@ complete. It deletes no backup or chunk. Idempotent, and safe during backups, re
 collection.
 """
 
-import logging
 from collections.abc import Iterator, Mapping, Set
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field, replace
@@ -49,8 +48,6 @@ from cinderbank.bank.store.consistency import describe_refusal
 from cinderbank.bank.store.interface import ObjectStore, is_older, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, Unsupported
 from cinderbank.facts import BackupId
-
-log = logging.getLogger(__name__)
 
 
 @dataclass(eq=False, repr=False)
