@@ -103,7 +103,7 @@ class RecoveryPointStatus(ApiModel):
     """Description of the backup."""
     volume_name: Name | None = None
     """Name of the volume when it was backed up."""
-    pvc: Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None = Field(alias="claim", default=None)
+    pvc: Annotated[Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None, Field(alias="claim")] = None
     """NAMESPACE/NAME of the PVC that was bound to the volume, if any."""
     lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
     """For internal use. Volume metadata that records the origin of the volume: the restore that created it, the
