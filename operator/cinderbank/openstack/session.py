@@ -55,6 +55,7 @@ from cinderbank.openstack.http import (
 from cinderbank.runs.retry import BackoffCurve
 from cinderbank.system.address_filter import AddressDenied, install_address_filter
 from cinderbank.system.cache import Cache
+from cinderbank.system.tls import install_tls
 from cinderbank.text import user_yaml
 from cinderbank.text.text_files import decode_text
 
@@ -504,6 +505,9 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
         super().init_poolmanager(*args, **kwargs)
         install_address_filter(self.poolmanager)
+
+    def proxy_manager_for(self, proxy: str, **proxy_kwargs: Any) -> Any:
+        return install_tls(super().proxy_manager_for(proxy, **proxy_kwargs))
 
     def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
         try:
