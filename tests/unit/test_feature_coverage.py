@@ -13,7 +13,7 @@ CASES = {
     "Disaster recovery": ["e2e/test_disaster.py", "e2e/test_failback.py"],
     "Failback and planned moves": ["e2e/test_failback.py"],
     "Warm standby": ["e2e/test_standby.py::test_an_update_and_a_failover"],
-    "Rollback": ["e2e/test_pvcs.py::test_a_claim_is_replaced", "e2e/test_failback.py"],
+    "Rollback": ["e2e/test_pvcs.py::test_a_pvc_is_replaced", "e2e/test_failback.py"],
     "Delta restore": ["e2e/test_delta.py", "contract/ceph/test_delta.py"],
     "Immutable backups": ["contract/bank/test_locks.py::test_no_keys_can_take_a_backup_away"],
     "Encryption": ["e2e/test_copies.py", "e2e/test_standby.py"],

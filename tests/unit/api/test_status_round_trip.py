@@ -38,7 +38,7 @@ NOT_STORED = {
 }
 """Fields that only an observation has."""
 CRDS = Path(__file__).parents[3] / "crds"
-TEXTS = (*SAMPLES[str], "ab" * 32, "11111111-1111-4111-8111-111111111111", "1h", "")
+TEXTS = ("01JD0000000000000000000000", "abc", "ab" * 16, "sha256:ab", "0-1", "")
 
 
 def model_in(annotation):
