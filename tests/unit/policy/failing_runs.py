@@ -38,7 +38,7 @@ def finish(house, failing=(), *, held=True, lost=(), phase="Failed"):
     house.settle()
 
 
-def days(house, count, failing=(), **how):
+def run_daily(house, count, failing=(), **how):
     for _ in range(count):
         later(house, 24 * HOUR)
         finish(house, failing, **how)

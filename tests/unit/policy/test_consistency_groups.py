@@ -10,22 +10,22 @@ from cinderbank.policy.volume_selection import PolicyBackupState, RetryAttempt
 from tests.unit.controllers.policy.test_reconciler import HOUR, TEMPLATE, PolicyOperator
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import child, volume, volume_id
-from tests.unit.policy.failing_runs import HOOKED, days, finish, kept, later, running
+from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, run_daily, running
 
 
 @pytest.mark.parametrize(("template", "expected"), [(HOOKED, [1, 2, 3, 4, 5, 6]), (TEMPLATE, [3, 4, 5, 6])])
 def test_complete_runs_outlast_a_volume_that_keeps_failing(template, expected):
     house = PolicyOperator(template=template, retention={"keepLast": 3, "failedLast": 0})
-    days(house, 3)
-    days(house, 3, {2})
+    run_daily(house, 3)
+    run_daily(house, 3, {2})
     assert (kept(house), kept(house, 2)) == (expected, [1, 2, 3])
 
 
 def test_the_last_consistent_backup_outlasts_a_hook_that_keeps_failing():
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 3}, selector={"volumeIDs": [volume_id(1)]})
-    days(house, 4)
+    run_daily(house, 4)
     assert house.condition("Consistent") == ("True", "HooksHeld")
-    days(house, 4, held=False)
+    run_daily(house, 4, held=False)
     assert kept(house) == [4, 6, 7, 8]
     assert house.condition("Consistent") == ("False", "HooksFailed")
     assert house.condition("Ready")[1] == "HooksFailed"
@@ -34,21 +34,21 @@ def test_the_last_consistent_backup_outlasts_a_hook_that_keeps_failing():
 @pytest.mark.parametrize("hooks", [HOOKED["spec"]["hooks"], None])
 def test_complete_and_consistent_and_both_are_kept_until_they_are_replaced(hooks):
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 1})
-    days(house, 2)
-    days(house, 1, {2})
-    days(house, 1, held=False)
-    days(house, 2, {2}, held=False)
+    run_daily(house, 2)
+    run_daily(house, 1, {2})
+    run_daily(house, 1, held=False)
+    run_daily(house, 2, {2}, held=False)
     assert kept(house) == [2, 3, 4, 6]
     house.change(template={"spec": {"hooks": hooks}})
-    days(house, 1)
+    run_daily(house, 1)
     assert kept(house) == [7]
 
 
 def test_a_run_replaces_another_only_if_the_bank_has_all_of_it():
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 1, "dryRun": True})
-    days(house, 1)
-    days(house, 1, lost={2})
-    days(house, 1, {3})
+    run_daily(house, 1)
+    run_daily(house, 1, lost={2})
+    run_daily(house, 1, {3})
     house.change(retention={"dryRun": False})
     house.settle()
     assert kept(house) == [1, 3]
@@ -56,26 +56,26 @@ def test_a_run_replaces_another_only_if_the_bank_has_all_of_it():
 
 def test_a_run_of_the_old_selection_stays_until_one_of_the_new_is_complete():
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
-    days(house, 1)
+    run_daily(house, 1)
     house.change(selector={"volumeNames": ["v[13]"]})
-    days(house, 2, {3})
+    run_daily(house, 2, {3})
     assert kept(house) == [1, 3]
-    days(house, 1)
+    run_daily(house, 1)
     assert (kept(house), kept(house, 2)) == ([4], [1])
     assert house.condition("RetentionApplied") == ("False", "VolumesNotSelected")
 
 
 def test_a_deleted_server_keeps_its_last_sets():
     house = with_servers(selector=OF_DB | {"volumeNames": ["v1"]}, retention={"keepLast": 2})
-    days(house, 2)
+    run_daily(house, 2)
     del house.clouds.nova.cloud.servers[DB.id], house.clouds.found[1]
-    days(house, 3)
+    run_daily(house, 3)
     assert kept(house) == [1, 2, 4, 5]
 
 
 def test_a_run_that_skips_a_volume_is_partial_and_replaces_no_complete_one():
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 1}, selector={"volumeNames": ["v[12]"]})
-    days(house, 1)
+    run_daily(house, 1)
     later(house, 24 * HOUR)
     running(house)[2]["status"] = {"phase": "Transferring", "outcome": {}}
     finish(house)
@@ -99,23 +99,23 @@ def test_a_set_that_is_not_the_whole_selection_is_partial(count, maximum, partia
 def test_young_backups_of_different_runs_do_not_meet_the_rpo_of_a_server():
     house = with_servers(selector=OF_DB, rpo="26h")
     for failing in ((), {1}, {2}):
-        days(house, 1, failing)
+        run_daily(house, 1, failing)
     assert house.condition("RPOMet") == ("False", "TooOld")
 
 
 @pytest.mark.parametrize("numbers", [(4, 2), (4, 1, 2)])
 def test_a_new_server_with_the_old_volumes_does_not_displace_the_sets_of_the_old_one(numbers):
     house = with_servers(selector={"servers": {"names": [DB.name]}}, retention={"keepLast": 3})
-    days(house, 3)
+    run_daily(house, 3)
     new = replace(DB, id=volume_id(99), volume_ids=tuple(map(volume_id, numbers)))
     house.clouds.nova.cloud.servers, house.clouds.found = {new.id: new}, list(map(volume, numbers))
-    days(house, 4)
+    run_daily(house, 4)
     assert (kept(house, 1)[:3], kept(house, 2)) == ([1, 2, 3], [1, 2, 3, 5, 6, 7])
 
 
 def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
     house = PolicyOperator(template=HOOKED, retention={"keepLast": 7})
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     later(house)
     finish(house, {2}, held=False)
     later(house, 23 * HOUR)
@@ -125,9 +125,9 @@ def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
 
 def test_consistent_does_not_speak_of_older_backups_than_the_newest():
     house = PolicyOperator(template=HOOKED)
-    days(house, 1)
+    run_daily(house, 1)
     house.change(template={"spec": {"hooks": None}})
-    days(house, 1)
+    run_daily(house, 1)
     house.change(template=HOOKED)
     house.settle()
     assert house.condition("Consistent") == ("Unknown", "NoBackupYet")

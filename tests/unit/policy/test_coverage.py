@@ -10,7 +10,7 @@ from tests.unit.controllers.policy.test_pvcs import LABELS, pvc
 from tests.unit.controllers.policy.test_reconciler import POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import volume, volume_id
-from tests.unit.policy.failing_runs import days, kept, later
+from tests.unit.policy.failing_runs import kept, later, run_daily
 
 BY_PVC = {"persistentVolumeClaims": {"matchLabels": LABELS}}
 DATA = {CSI_PVC_NAMESPACE: "team", CSI_PVC_NAME: "data"}
@@ -29,7 +29,7 @@ def with_pvcs(selector=BY_PVC):
     house.clouds.found = [volume(1, metadata=DATA), volume(2)]
     pvc(house, "data", volume_id(1), labels=LABELS)
     pvc(house, "log", volume_id(2), labels=LABELS)
-    days(house, 2)
+    run_daily(house, 2)
     return house
 
 
@@ -40,7 +40,7 @@ def restore(house, number, name="", metadata=DATA):
 
 def test_a_volume_that_an_edit_drops_is_not_lost():
     house = PolicyOperator()
-    days(house, 1)
+    run_daily(house, 1)
     house.change(selector={"volumeNames": ["v[23]"]})
     assert lost(house) == lost(house) == []
 
@@ -48,7 +48,7 @@ def test_a_volume_that_an_edit_drops_is_not_lost():
 @pytest.mark.parametrize(("name", "expected"), [("v1", [4]), ("audit", [])])
 def test_only_a_namesake_takes_the_place_of_a_deleted_volume(name, expected):
     house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
-    days(house, 1)
+    run_daily(house, 1)
     del house.clouds.found[0]
     restore(house, 4, name, {})
     assert lost(house) == expected
@@ -56,9 +56,9 @@ def test_only_a_namesake_takes_the_place_of_a_deleted_volume(name, expected):
 
 def test_a_renamed_volume_is_lost_until_it_is_excluded():
     house = PolicyOperator(rpo="26h")
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found[0] = volume(1, "other")
-    days(house, 2)
+    run_daily(house, 2)
     assert (lost(house), house.condition("RPOMet")) == ([1], ("False", "TooOld"))
     house.change(selector={"volumeNames": ["v?"]})
     assert lost(house) == [1]
@@ -71,7 +71,7 @@ def test_a_renamed_volume_is_lost_until_it_is_excluded():
 
 def test_a_loss_outlasts_the_status_and_ends_with_the_volume():
     house = with_servers(selector=OF_DB)
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.nova.cloud.servers[DB.id] = replace(DB, volume_ids=(volume_id(1),))
     del house.kube.objects[f"{POLICIES}/nightly"]["status"]
     assert lost(house) == [2]
@@ -82,7 +82,7 @@ def test_a_loss_outlasts_the_status_and_ends_with_the_volume():
 @pytest.mark.parametrize(("names", "expected"), [("v*", [1]), ("v[23]", [])])
 def test_a_loss_outlasts_a_policy_that_is_applied_anew_with_its_selector(names, expected):
     house = PolicyOperator()
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found[0] = volume(1, "other")
     assert lost(house) == [1]
     del house.kube.objects[f"{POLICIES}/nightly"]
@@ -121,7 +121,7 @@ def test_on_request_a_pvc_has_one_history_across_restores(is_retained):
         restore(house, number)
         pvc(house, "data", volume_id(number), labels=LABELS)
         assert lost(house) == []
-        days(house, 1)
+        run_daily(house, 1)
     assert [kept(house, each) for each in (1, 4, 5)] == [[], [3], [4]]
     assert house.condition("RetentionApplied") == ("True", "Applied")
 
@@ -131,7 +131,7 @@ def test_a_rollback_costs_no_backup_of_the_old_volume():
     house.clouds.found = [volume(2)]
     restore(house, 4)
     pvc(house, "data", volume_id(4), labels=LABELS)
-    days(house, 3)
+    run_daily(house, 3)
     assert (lost(house), kept(house, 1), kept(house, 4)) == ([], [1, 2], [4, 5])
     assert house.condition("RetentionApplied") == ("False", "VolumesNotSelected")
 
@@ -139,18 +139,18 @@ def test_a_rollback_costs_no_backup_of_the_old_volume():
 @pytest.mark.parametrize(("name", "is_restored", "left"), [("v1", True, []), ("v1-b", True, [1]), ("v1", False, [1])])
 def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(name, is_restored, left):
     house = PolicyOperator(retention={"keepLast": 1, "includeReplaced": True})
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found = [] if is_restored else [volume(4, name)]
     if is_restored:
         restore(house, 4, name, {})
-    days(house, 2)
+    run_daily(house, 2)
     assert kept(house) == left
 
 
 def test_an_old_volume_that_was_still_backed_up_displaces_nothing_of_the_restored_one():
     house = PolicyOperator(retention={"keepLast": 1, "includeReplaced": True})
     restore(house, 0, "v1", {})
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found = house.clouds.found[-1:]
     assert (lost(house), kept(house, 0), kept(house, 1)) == ([], [1], [1])
 
@@ -178,7 +178,7 @@ def test_a_pvc_that_is_newer_than_the_list_of_volumes_is_found():
 def test_a_restored_server_that_the_selector_misses_is_lost_although_its_volume_has_no_name():
     house = with_servers(selector=OF_DB | {"volumeNames": ["v3"]})
     house.clouds.found[0] = replace(volume(1), name="")
-    days(house, 1)
+    run_daily(house, 1)
     del house.clouds.nova.cloud.servers[DB.id], house.clouds.found[:2]
     restore(house, 4, metadata={})
     house.clouds.found[-1] = replace(house.clouds.found[-1], name="")
@@ -187,9 +187,9 @@ def test_a_restored_server_that_the_selector_misses_is_lost_although_its_volume_
 
 def test_a_namesake_takes_the_place_of_a_volume_that_is_deleted_days_after_the_restore():
     house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
-    days(house, 1)
+    run_daily(house, 1)
     restore(house, 4, "v1", {})
-    days(house, 2)
+    run_daily(house, 2)
     assert lost(house) == []
     del house.clouds.found[0]
     assert lost(house) == [4]
@@ -198,7 +198,7 @@ def test_a_namesake_takes_the_place_of_a_volume_that_is_deleted_days_after_the_r
 @pytest.mark.parametrize(("metadata", "expected"), [({RESTORE_UID: "u"}, [4]), ({}, [])])
 def test_a_namesake_that_a_release_has_restored_takes_the_place_of_a_deleted_volume(metadata, expected):
     house = PolicyOperator(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found[0] = volume(4, "v1", metadata=metadata, created_at=house.clock.now())
     assert lost(house) == expected
 
@@ -220,7 +220,7 @@ def test_a_pvc_that_a_release_has_restored_without_labels_is_lost_after_the_upgr
 def test_an_edit_does_not_release_the_lost_volumes_that_the_status_has_no_space_for():
     house, numbers = PolicyOperator(), range(1, MAX_LISTED + 3)
     house.clouds.found = [volume(each) for each in (0, *numbers)]
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found[1:] = [volume(each, "other") for each in numbers]
     later(house, 120)
     named = [each["volumeID"] for each in house.status["lostVolumes"]]

@@ -14,13 +14,13 @@ from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.policy.children import child, volume, volume_id
-from tests.unit.policy.failing_runs import days, later, running
+from tests.unit.policy.failing_runs import later, run_daily, running
 
 
 @pytest.fixture
 def house():
     found = PolicyOperator(rpo="26h")
-    days(found, 1)
+    run_daily(found, 1)
     assert found.condition("RPOMet")[0] == found.condition("Ready")[0] == "True"
     return found
 

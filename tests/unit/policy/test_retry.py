@@ -7,13 +7,13 @@ from cinderbank.errors import Forbidden
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_servers import with_servers
 from tests.unit.policy.children import volume
-from tests.unit.policy.failing_runs import HOOKED, days, finish, kept, later, running
+from tests.unit.policy.failing_runs import HOOKED, finish, kept, later, run_daily, running
 
 
 @pytest.mark.parametrize("forgets", [False, True])
 def test_three_repeats_with_growing_waits(forgets):
     house, minutes = PolicyOperator(retention={"failedLast": 0}), []
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     assert house.status["nextRepeatTime"] == "2026-11-23T12:10:00Z"
     for minute in range(10, 24 * 60, 10):
         if forgets:
@@ -31,7 +31,7 @@ def test_three_repeats_with_growing_waits(forgets):
 )
 def test_volumes_that_need_each_other_are_repeated_together(spec, expected):
     house = with_servers(rpo="26h", **spec)
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     assert house.condition("BackupsSucceeded") == ("False", "BackupsFailed")
     later(house)
     assert running(house).keys() == expected
@@ -51,7 +51,7 @@ def test_volumes_that_need_each_other_are_repeated_together(spec, expected):
 )
 def test_when_nothing_is_repeated(spec, phase):
     house = PolicyOperator()
-    days(house, 1, {2}, phase=phase)
+    run_daily(house, 1, {2}, phase=phase)
     house.change(**spec)
     later(house, HOUR + 30)
     assert not running(house)
@@ -73,7 +73,7 @@ def test_repeats_displace_no_day_and_do_not_pile_up():
 def test_a_repeat_continues_after_a_restart():
     house = PolicyOperator(template=HOOKED)
     house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     house.clock.advance(HOUR)
     house.reconcile()
     house.runs = PolicyReconciler(house.context)
@@ -84,7 +84,7 @@ def test_a_repeat_continues_after_a_restart():
 
 def test_a_refused_repeat_is_not_tried_without_end():
     house = PolicyOperator()
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     house.kube.failing["create"] = Forbidden("quota")
     for _ in range(5):
         later(house)

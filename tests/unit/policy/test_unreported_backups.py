@@ -13,7 +13,7 @@ from cinderbank.kube.watch import Resync
 from cinderbank.policy.volume_selection import Floor
 from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, PolicyOperator
 from tests.unit.policy.children import volume_id
-from tests.unit.policy.failing_runs import HOOKED, days, running
+from tests.unit.policy.failing_runs import HOOKED, run_daily, running
 
 with_and_without_hooks = pytest.mark.parametrize("spec", [{}, {"template": HOOKED}])
 
@@ -41,7 +41,7 @@ def set_floor(monkeypatch, floor):
 @with_and_without_hooks
 def test_a_late_run_replaces_an_overdue_repeat(spec):
     house = PolicyOperator(**spec)
-    days(house, 1, {2})
+    run_daily(house, 1, {2})
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
     house.reconcile()
     assert running(house).keys() == {1, 2, 3}
@@ -52,7 +52,7 @@ def test_a_late_run_replaces_an_overdue_repeat(spec):
 @pytest.mark.parametrize(("failing", "due_in_seconds"), [((), 24 * HOUR), ({2}, HOUR)], ids=["run", "repeat"])
 def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds):
     house = PolicyOperator(template=HOOKED)
-    days(house, 1, failing)
+    run_daily(house, 1, failing)
     house.kube.failing["create"] = Unavailable("down")
     house.clock.advance(due_in_seconds)
     house.reconcile()
@@ -76,7 +76,7 @@ def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
 
 def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_its_time(monkeypatch):
     house = PolicyOperator()
-    days(house, 1)
+    run_daily(house, 1)
     house.clock.advance(24 * HOUR + 1800)  # the operator was down
     set_floor(monkeypatch, Floor(overdue_at={volume_id(2): house.clock.now() - timedelta(minutes=10)}))
     house.reconcile()

@@ -5,7 +5,7 @@ import pytest
 from cinderbank.api.view import VolumeBackupPolicy
 from tests.unit.controllers.policy.test_drill_history import DRILLS, end_drills, with_one_volume
 from tests.unit.controllers.policy.test_reconciler import API, TEMPLATE, PolicyOperator
-from tests.unit.policy.failing_runs import days
+from tests.unit.policy.failing_runs import run_daily
 
 COPIED = {"spec": TEMPLATE["spec"] | {"copies": [{"bankRef": {"name": "far"}}]}}
 VERIFY = {"schedule": "0 5 * * *", "level": "Full"}
@@ -38,9 +38,9 @@ def test_with_copies_retention_deletes_nothing_until_the_field_is_removed(first_
 
 def test_with_copies_the_backups_of_a_deleted_volume_do_not_expire():
     house = PolicyOperator(template=COPIED, retention={"expireGoneAfter": "1d"})
-    days(house, 1)
+    run_daily(house, 1)
     house.clouds.found.pop()
-    days(house, 3)
+    run_daily(house, 3)
     count = len(house.children())
     assert (len(remaining(house)), house.status["retention"]["preview"][0]["why"]) == (count, ["VolumeGone"])
     remove_copies(house)
