@@ -39,9 +39,9 @@ def test_a_stateful_set_is_rolled_back_without_its_new_replica(shop):
 
 
 @pytest.mark.sweep
-def test_a_stateful_set_is_rolled_back_after_scaling_down(shop):
+def test_a_replica_does_not_keep_its_data_unnoticed_after_scaling_down(shop):
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 1}})
-    shop.runs(f"rollback --statefulset db --as-of {shop.before} --yes")
+    _follow_the_advice(shop, "rollback --statefulset db")
     shop.has("second", "live")
 
 

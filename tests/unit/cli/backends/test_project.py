@@ -233,13 +233,15 @@ def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
         command(f"{ALL} --exclude web-root", 1)
     nova.rule = refuse_to_list
     singles = day(0, 1)
-    command("bank prune --keep-last 1 --yes")
+    with time_machine.travel(time.time() + 3 * DAY):
+        command("bank prune --keep-last 1 --yes")
     kept = {each["backupID"] for each in stored()}
     assert kept == {whole["web-0"], whole["web-root"], *singles.values()}
     nova.rule = lambda request: None
     # The single backup of a server's only volume describes the server too, and so is its newest set.
     restore = "restore --server web --dry-run --bank bank.yaml"
-    as_of = command(restore)[0].split("lacks the root disk; --as-of ")[1].split()[0]
+    as_of = command(restore, 64)[1].split("lacks the root disk; --as-of ")[1].split()[0]
+    assert singles["web-0"] in command(f"{restore} --allow-incomplete")[0]
     out, _ = command(f"{restore} --as-of {as_of}")
     assert whole["web-0"] in out and whole["web-root"] in out
 
