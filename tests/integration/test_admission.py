@@ -273,14 +273,14 @@ def _uninstall_warnings(operator: Installed, **counts: str | None) -> str:
 
 def test_an_uninstallation_warns_of_a_rollback(operator: Installed) -> None:
     for rollbacks, is_told in ((None, False), ("0", False), ("2", True)):  # an earlier release does not count them
-        said = _uninstall_warnings(operator, backups="0", restores="3", rollbacks=rollbacks)
+        said = _uninstall_warnings(operator, backups="0", restores="3", swaps=rollbacks)
         assert "(backups: 0, restores: 3)" in said
         assert ("being replaced (2) may stay Terminating" in said) == is_told
 
 
 def test_an_uninstallation_warns_of_a_cluster_bank(operator: Installed) -> None:
     for count, is_told in ((None, False), ("1", True), ("0", False)):
-        said = _uninstall_warnings(operator, backups="0", restores="0", rollbacks="0", clusterBanks=count)
+        said = _uninstall_warnings(operator, backups="0", restores="0", swaps="0", clusterBanks=count)
         assert ("delete cbank" in said) == is_told
         assert "unfinished operations" not in said
 

@@ -73,7 +73,7 @@ class AgedBank:
     def costs(self) -> dict[str, Cost]:
         """Changes the bank: call it once."""
         cost = self.store.cost
-        found = {"restore": cost(self._before_a_restore), "check": cost(self._check), "collection": cost(self.collect)}
+        found = {"restore": cost(self._before_a_restore), "check": cost(self._check), "gc": cost(self.collect)}
         begin = cost(self._begin_a_backup)
         found["backup"] = Cost(*(sum(each) for each in zip(begin, self.commit_cost, strict=True)))
         oldest = max(self._days - self._kept, 0) if self._kept else 0
@@ -111,7 +111,7 @@ def volume_id(volume: int) -> VolumeId:
 
 
 def main() -> None:
-    names = "backup", "restore", "deletion", "check", "collection"
+    names = "backup", "restore", "deletion", "check", "gc"
     print("| volumes | nights | kept |", " | ".join(names), "|")
     for volumes, days, kept in [tuple(map(int, sys.argv[1:]))] if sys.argv[1:] else BANKS:
         costs = AgedBank(volumes, days, kept).costs()

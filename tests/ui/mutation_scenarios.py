@@ -110,13 +110,13 @@ class Page:
             jobs.failure_of = lambda request: JobFailed("DataCorrupt", "no", False) if fails else None
 
     def backup_of_pvc(self, pvc, position):
-        row = self.rows("backups", pvc=f"team/{pvc}", policy="db")[position]
+        row = self.rows("backups", claim=f"team/{pvc}", policy="db")[position]
         return {each: row[each] for each in ("bank", "site", "backupID")}
 
 
 @scene
 def a_backup_has_the_hooks_of_its_policy(page):
-    [volume] = page.rows("volumes", pvc="team/wal")
+    [volume] = page.rows("volumes", claim="team/wal")
     plan, result = page.do("backup", "create", volume=volume["volumeID"])
     assert plan["lines"]["Hooks that run"] and page.new == [("VolumeBackup", result["search"])]
     page.site.run(1)
@@ -231,7 +231,7 @@ def a_drill_tests_one_backup_and_leaves_no_volume(page):
     page.site.run(10 * MINUTE)
     lists = page.lists()
     assert lists.proofs.of(lists.backup("team", *backup.values()))["drilled"] == "good"
-    assert page.rows("volumes", pvc="team/wal")[0]["lastDrill"]["result"] == "Passed"
+    assert page.rows("volumes", claim="team/wal")[0]["lastDrill"]["result"] == "Passed"
     assert set(page.site.cloud.volumes) == volumes and page.contents() == ["live"] * 2
 
 

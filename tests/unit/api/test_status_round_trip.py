@@ -37,8 +37,9 @@ NOT_STORED = {
     *(f"ChunkPresence.{name}" for name in ("problem_reason", "cause")),
 }
 """Fields that only an observation has."""
+BACKUP_ID = "01JD0000000000000000000000"
 CRDS = Path(__file__).parents[3] / "crds"
-TEXTS = ("01JD0000000000000000000000", "abc", "ab" * 16, "sha256:ab", "0-1", "")
+TEXTS = ("abc", BACKUP_ID, "ab" * 16, "sha256:ab", "0-1", "")
 
 
 def model_in(annotation):
@@ -96,13 +97,13 @@ def status_schema(resource):
     return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]
 
 
-def with_every_property(schema):
+def with_every_property(schema, field=""):
     """Returns JSON that has all that this schema of a CRD declares."""
     match schema:
         case {"enum": values}:
             return values[-1]
         case {"properties": properties}:
-            return {name: with_every_property(each) for name, each in properties.items()}
+            return {name: with_every_property(each, name) for name, each in properties.items()}
         case {"type": "object"}:
             return {"key": with_every_property(schema["additionalProperties"])}
         case {"type": "array"}:
@@ -111,6 +112,8 @@ def with_every_property(schema):
             return True
         case {"type": "integer" | "number"}:
             return min(max(3, schema.get("minimum", 0)), schema.get("maximum", 1 << 60))
+        case {"type": "string"} if field.lower().endswith("backupid"):  # the models are stricter than the CRDs
+            return BACKUP_ID
         case {"format": "date-time"}:
             return "2026-11-22T20:00:00Z"
     lengths = range(schema.get("minLength", 0), schema.get("maxLength", 100) + 1)
