@@ -112,7 +112,9 @@ def with_every_property(schema, field=""):
             return True
         case {"type": "integer" | "number"}:
             return min(max(3, schema.get("minimum", 0)), schema.get("maximum", 1 << 60))
-        case {"type": "string"} if field.lower().endswith("backupid"):  # the models are stricter than the CRDs
+        case {"type": "string"} if re.search(
+            "(?i)backupID$|MissingID$", field
+        ):  # the models are stricter than the CRDs
             return BACKUP_ID
         case {"format": "date-time"}:
             return "2026-11-22T20:00:00Z"
