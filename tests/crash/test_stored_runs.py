@@ -35,7 +35,9 @@ def continued(state, seconds_later=30):
     site.cloud._ids = state["ids"]
     for name, kind in (("volumes", Volume), ("snapshots", Snapshot), ("images", Image)):
         setattr(site.cloud, name, {each["id"]: type_adapter(kind).validate_python(each) for each in state[name]})
-    site.bank.sessions = type_adapter(dict[str, Session]).validate_python(state["sessions"])
+    # The fake bank of the releases up to 0.6.0 calls this field `sealed`.
+    sessions = {name: {"committed": each.get("sealed"), **each} for name, each in state["sessions"].items()}
+    site.bank.sessions = type_adapter(dict[str, Session]).validate_python(sessions)
     site.bank.pins = set(map(tuple, state["pins"]))
     spec = reconciler.spec.read(raw["spec"], "spec")
     request = spec.to_request("db") if is_backup else spec.to_request(spec.source.bank.backup_id, "main")
