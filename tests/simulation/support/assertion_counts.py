@@ -35,7 +35,7 @@ class _Finder(PathFinder):
     @classmethod
     def find_spec(cls, name, path=None, target=None):
         spec = super().find_spec(name, path, target) if name.startswith("tests.simulation.") else None
-        if spec:
+        if spec and spec.origin:  # a folder without __init__.py has none
             spec.loader = CountingLoader(name, spec.origin)
         return spec
 
