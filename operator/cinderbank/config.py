@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-from cinderbank.docstrings import field_docstrings
-from cinderbank.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
+from cinderbank.text.docstrings import field_docstrings
+from cinderbank.text.patterns import ENDPOINT_PATTERN, ROLE_PATTERN
 
 ENV_PREFIX = "CINDERBANK_"
 
@@ -22,6 +22,9 @@ _LINK_VARIABLE = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_\d+
 _LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
 Namespace = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
 RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={ROLE_PATTERN[1:]}")]
+
+_VARIABLE_NAMES = {"max_concurrent_reconciliations": "MAX_CONCURRENT_TICKS"}
+"""The variables that are not named after their field."""
 
 LogFormat = Literal["json", "text"]
 LogLevel = Literal["debug", "info", "warning", "error"]
@@ -65,7 +68,7 @@ class Settings(BaseModel):
     """Address on which /healthz, /readyz and /metrics are served. `::` means every IPv6 and IPv4 address."""
     listen_port: int = Field(default=8080, ge=0, le=65_535)
     """Port on which /healthz, /readyz and /metrics are served. The value 0 selects any free port."""
-    max_concurrent_ticks: int = Field(default=8, ge=1, le=64)
+    max_concurrent_reconciliations: int = Field(default=8, ge=1, le=64)
     """Maximum number of concurrent reconciliations. Each uses one thread and a few API calls. Volume data is
     transferred by jobs, which do not count toward this limit."""
     job_runner: Literal["auto", "kubernetes", "processes"] = "auto"
@@ -159,7 +162,7 @@ def installed_version() -> str:
 
 
 def env_variable_name(field: str) -> str:
-    return ENV_PREFIX + field.upper()
+    return ENV_PREFIX + _VARIABLE_NAMES.get(field, field.upper())
 
 
 def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:

@@ -19,6 +19,7 @@ from tests.bench import (
     ceph,
     cluster,
     commands,
+    daily_backups,
     delta,
     far,
     files,
@@ -29,7 +30,6 @@ from tests.bench import (
     jobs,
     locks,
     memory,
-    nights,
     page,
     path,
     peers,
@@ -48,14 +48,14 @@ from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
 from tests.bench.options import Options, parse
 from tests.bench.versions import CURRENT
-from tests.rig.paths import CLONE
-from tests.rig.progress import Progress
+from tests.environment.paths import CLONE
+from tests.environment.progress import Progress
 
 QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "headline": headline.run,
-    "nights": nights.run,
+    "nights": daily_backups.run,
     "locks": locks.run,
     "files": files.run,
     "far": far.run,

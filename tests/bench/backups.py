@@ -1,8 +1,8 @@
-"""Part `backups`: what many VolumeBackups cost one operator: memory, CPU, ticks, requests.
+"""Part `backups`: what many VolumeBackups cost one operator: memory, CPU, reconciliations, requests.
 
 Some wait for a transfer slot, as many fail at their cloud again and again, and all others are Completed. The operator
-is a process of its own. API server, cloud and S3 store are stand-ins in this process: it needs no rig, and nothing but
-the operator is measured. A second case has two teams, of which one has thousands of broken objects.
+is a process of its own. API server, cloud and S3 store are stand-ins in this process: it needs no test environment, and
+nothing but the operator is measured. A second case has two teams, of which one has thousands of broken objects.
 """
 
 import base64
@@ -40,18 +40,18 @@ from tests.bench.names import (
 from tests.fakes import kube_server, s3_server
 from tests.fakes.kube import Object
 from tests.fakes.small_cloud import SmallCloud
-from tests.stage.operator_process import OperatorProcess
+from tests.fixtures.operator_process import OperatorProcess
 from tests.unit.openstack.cloud import Answer
 from tests.unit.policy.children import volume_id
 
 UNFINISHED = 100
 """So many wait, and so many fail."""
-OWN_COUNTS = TICKS, WRITES = "ticks", "status writes"
+OWN_COUNTS = RECONCILIATIONS, WRITES = "ticks", "status writes"
 """The operator's own counters."""
 NAMESPACE = "team"
 NOISY = "noisy"
 """The namespace of the broken objects. Lists have it before NAMESPACE, which is the worse order."""
-TURNS = 3
+REPEATS = 3
 LIMIT_SECONDS = 3600.0
 LOOK_SECONDS = 1.0
 
@@ -62,7 +62,7 @@ def run(bench: Bench, _stage: object) -> None:
     rest_seconds = 60.0 if bench.options.quick else 620.0
     for many in (1000,) if bench.options.quick else (1000, 10_000):
         with ExitStack() as opened:
-            world = World(opened, many)
+            world = BenchNamespace(opened, many)
             case = f"{many} VolumeBackups"
             bench.calibrate()
             for action, act in (
@@ -77,17 +77,17 @@ def run(bench: Bench, _stage: object) -> None:
 
 def _two_teams(bench: Bench, broken: int) -> None:
     with ExitStack() as opened:
-        world = World(opened, broken)
+        world = BenchNamespace(opened, broken)
 
-        def measure(action: str, act: Callable[[], object], turns: int = 1) -> None:
-            for turn in range(turns):
+        def measure(action: str, act: Callable[[], object], repeats: int = 1) -> None:
+            for turn in range(repeats):
                 bench.measure(Measurement(action, OWN, case, turn), world.counted(act), watch(world.operator))
 
         case = f"two teams, {broken} broken"
         world.one_backup()  # not measured: it imports the SDK and logs in
-        measure(ALONE, world.one_backup, TURNS)
+        measure(ALONE, world.one_backup, REPEATS)
         world.add_broken()
-        measure(BESIDE_BROKEN, world.one_backup, TURNS)
+        measure(BESIDE_BROKEN, world.one_backup, REPEATS)
         measure(ALL_REFUSED, world.wait_for_the_broken)
         world.operator.stop()
         world.add_completed(broken)
@@ -101,7 +101,7 @@ def watch(operator: OperatorProcess) -> Watch:
     return Watch(lambda _: True, lambda: [] if operator.process is None else [str(operator.process.pid)])
 
 
-class World:
+class BenchNamespace:
     """A namespace with its Secrets and its BackupBank, and an operator."""
 
     def __init__(self, opened: ExitStack, many: int) -> None:
@@ -183,7 +183,7 @@ class World:
         """Until each that is not Completed was looked at."""
         self.operator.stop()
         self.operator.start()
-        self._until(lambda: self._counts()[TICKS] >= 2 * UNFINISHED)
+        self._until(lambda: self._counts()[RECONCILIATIONS] >= 2 * UNFINISHED)
 
     def _all_have_begun(self) -> bool:
         phases = self._phases()
@@ -214,7 +214,7 @@ class World:
         for family in text_string_to_metric_families(self.operator.fetch("/metrics")):
             for sample in family.samples:
                 if sample.name == "cinderbank_ticks_total" and sample.labels["kind"] == VOLUME_BACKUP:
-                    found[TICKS] += int(sample.value)
+                    found[RECONCILIATIONS] += int(sample.value)
                 if sample.name == "cinderbank_status_writes_total" and sample.labels["outcome"] == "written":
                     found[WRITES] += int(sample.value)
         return found

@@ -8,10 +8,10 @@ from typing import Any
 
 from tests.bench.bench import Done
 from tests.bench.cost import Watch
-from tests.rig.openstack.cinder_backup import BUCKET, service_name
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import Cloud, until
-from tests.stage.site import Site
+from tests.environment.openstack.cinder_backup import BUCKET, service_name
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import Cloud, until
+from tests.fixtures.site import RealSite
 
 LIMIT_SECONDS = 1800
 POLL_SECONDS = 0.25
@@ -26,7 +26,7 @@ class PeerFailed(Exception):
 class CinderBackupJob:
     """Backups and restores of one volume by the service with that compression."""
 
-    def __init__(self, site: Site, compression: str) -> None:
+    def __init__(self, site: RealSite, compression: str) -> None:
         self.tool = f"cinder-backup {compression}"
         self._zone = compression
         self._site = site
@@ -83,7 +83,7 @@ class CinderBackupJob:
 
     def watch(self) -> Watch:
         """The service with its children."""
-        pid = self._site.stage.rig.supervisor.pid(service_name(self._site.letter, self._zone))
+        pid = self._site.stage.test_env.supervisor.pid(service_name(self._site.letter, self._zone))
         return Watch(lambda look: look.session == pid)
 
     def warm_up(self, volume_id: str) -> None:
@@ -172,7 +172,7 @@ def delete_volumes(cloud: Cloud, volume_ids: list[str]) -> None:
 
 
 def poll(awaited: Any, what: str) -> None:
-    """As `until`, at a pace that is neither seen in the result nor felt by the cloud."""
+    """As `until`, at a rate that is neither seen in the result nor felt by the cloud."""
     deadline = time.monotonic() + LIMIT_SECONDS
     while not awaited():
         if time.monotonic() > deadline:

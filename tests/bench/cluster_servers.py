@@ -19,12 +19,12 @@ from cinderbank.kube.jobs import TEMPLATE
 from tests.bench import names
 from tests.bench.forked_job import JOB_USER_AGENT, ForkServer
 from tests.bench.versions import Version
+from tests.environment.cluster import ApiError, Cluster
 from tests.fakes import s3_server
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.small_cloud import RestoringCloud
-from tests.rig.cluster import ApiError, Cluster
-from tests.stage import stand_in_node
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
+from tests.fixtures import stand_in_node
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
 from tests.ui.api_server import api_server
 from tests.unit.openstack.cloud import PROJECT, Answer, Request, Reset, Silence
 
@@ -164,17 +164,17 @@ def new_cluster(folder: Path, version: Version) -> Iterator[PooledCluster]:
     with ExitStack() as opened:
         jobs = ForkServer(version.environment)
         opened.callback(jobs.close)
-        rig = opened.enter_context(api_server(folder, version.tree))
-        opened.callback(rig.supervisor.kill, CONTROLLER_MANAGER)
-        rig.supervisor.start(CONTROLLER_MANAGER)
-        cluster = PooledCluster("a", rig.state, rig.ports)
+        test_env = opened.enter_context(api_server(folder, version.tree))
+        opened.callback(test_env.supervisor.kill, CONTROLLER_MANAGER)
+        test_env.supervisor.start(CONTROLLER_MANAGER)
+        cluster = PooledCluster("a", test_env.state, test_env.ports)
         for name in ("persistent-volumes.yaml", "cluster-banks.yaml"):
             cluster.run_kubectl("apply", "--server-side", "-f", str(version.tree / "deploy" / name))
         cluster.run_kubectl("create", "serviceaccount", CLI_ACCOUNT, "--namespace", OPERATOR_NAMESPACE)
         cluster.run_kubectl(
             "create", "clusterrolebinding", CLI_ACCOUNT, "--clusterrole=cluster-admin", "--user", CLI_USER
         )
-        rig.wait_ready(CONTROLLER_MANAGER)
+        test_env.wait_ready(CONTROLLER_MANAGER)
         node = ForkingNode(cluster, OPERATOR_NAMESPACE, folder / "pods", "node", jobs=jobs)
         path = f"/api/v1/namespaces/{OPERATOR_NAMESPACE}/podtemplates/{TEMPLATE}"
         cluster.request("PATCH", path, {"template": {"spec": {"schedulerName": node.name}}})

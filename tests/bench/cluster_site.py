@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
-from cinderbank.cli.init_cluster import DEFAULT_BANK
+from cinderbank.cli.init.cluster_bank import DEFAULT_BANK
 from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
@@ -34,11 +34,11 @@ from tests.bench.cluster_servers import (
 from tests.bench.cost import Look, machine_cpu_seconds
 from tests.bench.measurement import Measurement
 from tests.bench.versions import Version
+from tests.environment.paths import CLONE
 from tests.fakes import s3_server
-from tests.rig.paths import CLONE
-from tests.stage.namespace import GROUP, Object, secret
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
+from tests.fixtures.namespace import GROUP, Object, secret
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
 from tests.unit.policy.children import volume_id
 
 QUICK_SIZES = (2, 6)
@@ -123,7 +123,7 @@ class Reading:
     requests: Counter[str]
 
 
-class Site:
+class MeasuredCluster:
     """A cluster without PVCs, its cloud, an empty bucket, and an operator that has yet to be started."""
 
     def __init__(

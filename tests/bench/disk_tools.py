@@ -1,4 +1,5 @@
-"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts that need no rig.
+"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts that need no test
+environment.
 
 Each method does at once what is not to be measured, and returns the shell command that is. A restore ends with a flush.
 """
@@ -23,16 +24,16 @@ from cinderbank.facts import BackupId, Device, VolumeFacts
 from cinderbank.jobs.job import Job, JobAccess, Request
 from cinderbank.jobs.processes import TUNING_ENV
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock, UlidGenerator
 from tests.bench import names, shell
 from tests.bench.local_store import LocalStore
 from tests.bench.own_transfer import SITE, VOLUME
-from tests.rig import conda
-from tests.rig.paths import CLONE, cache
-from tests.rig.s3 import BUCKET
+from tests.environment import conda
+from tests.environment.paths import CLONE, cache
+from tests.environment.s3 import BUCKET
 
 RESTIC = "restic==0.18.1"
 RCLONE = "rclone==1.73.3"
@@ -98,7 +99,7 @@ class DiskTool:
 
 class Own(DiskTool):
     """Jobs as the operator starts them, with the defaults of a new bank. The operator's own share is the session and
-    the seal; for those it reaches the store at `beside`."""
+    the commit record; for those it reaches the store at `beside`."""
 
     def __init__(self, store: LocalStore, disk: Path, beside: LocalStore, name: str = names.OWN) -> None:
         super().__init__(store, disk)
@@ -130,7 +131,7 @@ class Own(DiskTool):
         return self._job(backup_of(self._disk, self._backup_id))
 
     def backed_up(self) -> None:
-        self._bank.seal(SITE, self._backup_id, VOLUME)
+        self._bank.commit(SITE, self._backup_id, VOLUME)
 
     def restore(self) -> str:
         return self._job(restore_into(self.restored()[0], self._disk.stat().st_size, self._backup_id))

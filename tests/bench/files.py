@@ -1,4 +1,5 @@
-"""Part `files`: what `files get` fetches for one small file, and the speed and memory of `bank serve`. Needs no rig."""
+"""Part `files`: what `files get` fetches for one small file, and the speed and memory of `bank serve`. Needs no test
+environment."""
 
 import filecmp
 import os
@@ -27,17 +28,17 @@ from tests.bench.local_store import LocalStore, local_store
 from tests.bench.measurement import Measurement
 from tests.bench.own_transfer import SITE
 from tests.bench.wire import wire
-from tests.rig import debian_tree
-from tests.rig.debian_tree import Tree
-from tests.rig.paths import CLONE
-from tests.rig.s3 import BUCKET
-from tests.stage.backed_up import back_up_image
+from tests.environment import debian_tree
+from tests.environment.debian_tree import Tree
+from tests.environment.paths import CLONE
+from tests.environment.s3 import BUCKET
+from tests.fixtures.backed_up import back_up_image
 
 MIB, GIB = 1 << 20, 1 << 30
 SMALL_FILE = "usr/lib/os-release"
 NOISE_BYTES, QUICK_NOISE_BYTES = 256 * MIB, 16 * MIB
 SERVED_BYTES, QUICK_SERVED_BYTES = 2 * GIB, 256 * MIB
-PATCHED_NIGHTS, PATCH_BYTES = 3, 4096
+PATCHED_DAYS, PATCH_BYTES = 3, 4096
 READS_OF_CLIENT = 96
 READ_BYTES = (4096, 64 << 10, 2 * MIB)
 
@@ -131,8 +132,8 @@ def _backed_up(store: LocalStore, disk: Path, size_bytes: int, case: str) -> Own
     with disk.open("wb", buffering=0) as file:
         for _ in range(size_bytes // MIB):
             file.write(os.urandom(MIB))
-        for night in range(1 + PATCHED_NIGHTS * has_patches):
-            for offset in range(0, size_bytes if night else 0, geometry.chunk_bytes):
+        for day in range(1 + PATCHED_DAYS * has_patches):
+            for offset in range(0, size_bytes if day else 0, geometry.chunk_bytes):
                 file.seek(offset + chance.randrange(0, geometry.chunk_bytes, PATCH_BYTES))
                 file.write(os.urandom(PATCH_BYTES))
             own.run(own.backup())

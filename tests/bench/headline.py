@@ -16,11 +16,11 @@ from tests.bench.ground import SITE
 from tests.bench.measurement import Measurement
 from tests.bench.peers import temporary_volume
 from tests.bench.rbd import RbdImage
-from tests.stage import devices
-from tests.stage.site import Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.site import RealSite, RealSites
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     """Measures everything once, whatever `rounds` says."""
     site = stage.site(SITE)
     with devices.nodes(stage), ceph_operator(site, devices.enable) as operator:
@@ -34,7 +34,7 @@ def run(bench: Bench, stage: Stage) -> None:
         fleet.compare(bench, site, [ceph, peer, device], rounds=1)
 
 
-def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def _compare(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
     """Each tool backs up the same volume and restores it. The large volume also gets an incremental backup."""
     content = QUICK_CONTENT if bench.options.quick else CONTENTS[case]
     row = Measurement("", "", case, size_gib=content.size_gib, used_gib=content.used_mib / 1024)
@@ -48,7 +48,7 @@ def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
             bench.count({names.STORED_BYTES: job.stored_bytes()})
 
     with temporary_volume(bench, site, content) as volume_id:
-        write = partial(site.stage.rig.site(site.letter).write_volume, volume_id)
+        write = partial(site.stage.test_env.site(site.letter).write_volume, volume_id)
         # The same pieces are written back after each tool, so that all get the same bytes.
         changes = one_percent(content, 0) if case == names.LARGE else []
         original = [(offset, piece[::-1]) for offset, piece in changes]
@@ -69,6 +69,6 @@ def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
             bench.save()
 
 
-def _require_digest(site: Site, job: Job, digest: str) -> None:
+def _require_digest(site: RealSite, job: Job, digest: str) -> None:
     if RbdImage(site, job.restored_volume).digest() != digest:
         raise OtherBytes(job.tool)

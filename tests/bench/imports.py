@@ -1,7 +1,8 @@
 """Part `import`: `cinderbank bank import` beside borg and restic, from a file into a directory on the same disk.
 
-It needs no rig, and root only to install borg if that is missing. Each tool has its default settings, makes its data
-durable, and is timed as a whole process. The file was just written, so it is in the page cache for all of them.
+It needs no test environment, and root only to install borg if that is missing. Each tool has its default settings,
+makes its data durable, and is timed as a whole process. The file was just written, so it is in the page cache for all
+of them.
 """
 
 import os
@@ -18,12 +19,12 @@ from typing import NamedTuple
 
 from tests.bench import names, shell
 from tests.bench.bench import Bench
+from tests.bench.daily_backups import installer
 from tests.bench.disk_tools import CINDERBANK, RESTIC
 from tests.bench.measurement import Measurement
-from tests.bench.nights import installer
 from tests.bench.path import CASES, pieces
-from tests.rig import apt, conda
-from tests.rig.paths import CLONE, cache
+from tests.environment import apt, conda
+from tests.environment.paths import CLONE, cache
 
 TIB = 1 << 40
 SPARSE_PLACES = 512
@@ -63,8 +64,8 @@ def _tools(restic: str) -> dict[str, Commands]:
 
 def install_tools(bench: Bench) -> dict[str, Commands]:
     if not shutil.which("borg"):
-        with installer() as rig:
-            apt.ensure(rig, ("borgbackup",))
+        with installer() as test_env:
+            apt.ensure(test_env, ("borgbackup",))
     restic = str(conda.install(RESTIC, cache()) / "restic")
     for name, words in (("borg", ["borg", "--version"]), ("restic", [restic, "version"])):
         bench.versions[name] = " ".join(subprocess.check_output(words, text=True).split()[:2])
@@ -72,7 +73,7 @@ def install_tools(bench: Bench) -> dict[str, Commands]:
 
 
 def compare(bench: Bench, about: Measurement, tools: dict[str, Commands], folder: Path) -> None:
-    """The tools take turns to store the file `disk` of the folder. The first round is read back and compared."""
+    """The tools alternate to store the file `disk` of the folder. The first round is read back and compared."""
     order = list(tools.items())
     for turn in range(bench.options.rounds):
         for tool, commands in order[turn % len(order) :] + order[: turn % len(order)]:

@@ -15,14 +15,14 @@ from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.jobs.processes import MALLOC_ENV
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
+from cinderbank.system.process import SystemClock, UlidGenerator
 from tests.bench.cinderbank_job import remove_all
 from tests.bench.names import OWN, OWN_ENCRYPTED
 from tests.bench.tools import Source, Target
-from tests.stage.operator_process import ROOT
+from tests.fixtures.operator_process import ROOT
 
 SITE = "site-a"
 VOLUME = VolumeId("11111111-2222-4333-8444-555555555555")
@@ -71,7 +71,7 @@ class OwnTransfer:
         return f"exec {_cinderbank()} job {self._file('job.json')} > /dev/null"
 
     def read_back(self) -> str:
-        self._bank.seal(SITE, self._backup_id, VOLUME)
+        self._bank.commit(SITE, self._backup_id, VOLUME)
         bank = f"--bank {self._file('bank.yaml')}"
         return f"exec {_cinderbank()} bank export {bank} {self._backup_id} - > /dev/null"
 

@@ -1,6 +1,6 @@
-"""Part `peers`: compares complete backups and restores with cinder-backup, in alternating turns.
+"""Part `peers`: compares complete backups and restores with cinder-backup, in alternating rounds.
 
-The results are saved after each turn, and the most important turns come first, so a run may be interrupted.
+The results are saved after each round, and the most important rounds come first, so a run may be interrupted.
 """
 
 import os
@@ -19,12 +19,12 @@ from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import running_operator
 from tests.bench.measurement import Measurement
 from tests.bench.names import BY_HAND_ON_CEPH, FULL, INCREMENTAL, OWN_ON_CEPH, RESTORE
-from tests.rig.openstack.cinder_backup import COMPRESSIONS
-from tests.rig.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
-from tests.rig.openstack.volumes import nfs_file
-from tests.stage import devices
-from tests.stage.cloud import GIB, MIB, Content
-from tests.stage.site import Site, Stage
+from tests.environment.openstack.cinder_backup import COMPRESSIONS
+from tests.environment.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
+from tests.environment.openstack.volumes import nfs_file
+from tests.fixtures import devices
+from tests.fixtures.cloud import GIB, MIB, Content
+from tests.fixtures.site import RealSite, RealSites
 
 Job = CinderbankJob | CinderBackupJob | ByHandJob
 
@@ -37,8 +37,8 @@ def content(size_gib: int, used_percent: int, seed: int = SEED) -> Content:
     return Content(size_gib, size_gib * 1024 * used_percent // 100, seed)
 
 
-def run(bench: Bench, stage: Stage) -> None:
-    if [site.backend for site in stage.rig.sites] != ["rbd", "nfs"]:
+def run(bench: Bench, stage: RealSites) -> None:
+    if [site.backend for site in stage.test_env.sites] != ["rbd", "nfs"]:
         raise ValueError("the report says Ceph for site a and NFS for site b, but this rig has other back ends")
     with devices.nodes(stage):
         for letter, cases in (("a", [*names.ON_CEPH, names.LARGE]), ("b", [*names.ON_NFS])):
@@ -57,7 +57,7 @@ def run(bench: Bench, stage: Stage) -> None:
         _limits_of_glance(bench, stage.site("a"))
 
 
-def _limits_of_glance(bench: Bench, site: Site) -> None:
+def _limits_of_glance(bench: Bench, site: RealSite) -> None:
     """Glance with its images in the Ceph of the volumes, and Glance without cinderbank."""
     with running_operator(site, on_node=True) as operator:
         on_ceph = partial(_on_ceph, bench, site)
@@ -66,7 +66,7 @@ def _limits_of_glance(bench: Bench, site: Site) -> None:
             compare(bench, site, case, [ByHandJob(site), own, ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)])
 
 
-def compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+def compare(bench: Bench, site: RealSite, case: str, jobs: list[Job]) -> None:
     """All rounds with one volume."""
     if bench.options.quick and case not in QUICK:
         return
@@ -84,7 +84,7 @@ def compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
 
 
 @contextmanager
-def temporary_volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
+def temporary_volume(bench: Bench, site: RealSite, held: Content) -> Iterator[str]:
     volume_id = site.make_volume("bench", held)
     try:
         yield volume_id
@@ -93,19 +93,19 @@ def temporary_volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
 
 
 @contextmanager
-def _on_ceph(bench: Bench, site: Site) -> Iterator[None]:
+def _on_ceph(bench: Bench, site: RealSite) -> Iterator[None]:
     """Inside, Glance keeps images on the Ceph of the volumes. At both ends it is restarted and warmed up."""
-    rig_site = site.stage.rig.site(site.letter)
-    with images_on_ceph(rig_site, clone_format=2):
+    env_site = site.stage.test_env.site(site.letter)
+    with images_on_ceph(env_site, clone_format=2):
         _warm_up(site)
         try:
             yield
         finally:
-            bench.tidy(partial(empty_trash, rig_site))
+            bench.tidy(partial(empty_trash, env_site))
     _warm_up(site)
 
 
-def _warm_up(site: Site) -> None:
+def _warm_up(site: RealSite) -> None:
     """The first upload after a start of Glance is not to be one that is measured."""
     with tempfile.NamedTemporaryFile(dir="/var/tmp") as file:
         file.write(bytes(MIB))
@@ -114,7 +114,9 @@ def _warm_up(site: Site) -> None:
     site.cloud.connection.image.delete_image(image)
 
 
-def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str, held: Content, sha256: str) -> None:
+def _turn(
+    bench: Bench, site: RealSite, job: Job, about: Measurement, volume_id: str, held: Content, sha256: str
+) -> None:
     """One tool with one volume: full backup, another one, restore. A failure ends the turn alone."""
     try:
         if isinstance(job, ByHandJob):
@@ -135,24 +137,24 @@ def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str
         bench.tidy(job.end)
 
 
-def _check(bench: Bench, site: Site, job: Job, about: Measurement, sha256: str) -> None:
+def _check(bench: Bench, site: RealSite, job: Job, about: Measurement, sha256: str) -> None:
     """Whether the restored volume has that SHA-256, and is the clone that the report calls it.
 
     ValueError when not, which ends the part; nothing is looked at without a SHA-256.
     """
     if not sha256:
         return
-    rig_site = site.stage.rig.site(site.letter)
+    env_site = site.stage.test_env.site(site.letter)
     if isinstance(job, CinderBackupJob) and about.case in names.ON_NFS:
         # cinder-backup empties the volume's file and writes no zeros, so the zeros at its end are missing.
-        os.truncate(nfs_file(rig_site, job.restored_volume), int(about.size_gib or 0) * GIB)
+        os.truncate(nfs_file(env_site, job.restored_volume), int(about.size_gib or 0) * GIB)
     if site.volume_sha256(job.restored_volume) != sha256:
         error = OtherBytes(job.tool)
         bench.failed(_as(about, RESTORE), error)
         raise error
     if about.case not in names.ON_CEPH:
         return
-    parent = parent_of(rig_site, job.restored_volume)
+    parent = parent_of(env_site, job.restored_volume)
     bench.say(f"{job.tool}: the restored volume is the same, cloned from {parent or 'nothing'}")
     raw_on_ceph = job.tool in (OWN_ON_CEPH, BY_HAND_ON_CEPH) and about.case == "full"
     if bool(parent) != raw_on_ceph:

@@ -20,15 +20,15 @@ from tests.bench.cluster_site import (
     SITE,
     STALL_SECONDS,
     Case,
+    MeasuredCluster,
     Pvc,
-    Site,
     StepProgress,
     namespace_counts,
     run_selected,
 )
 from tests.bench.versions import CURRENT, Version, baseline
-from tests.stage.cloud import until
-from tests.stage.namespace import Object, condition
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import Object, condition
 
 COMMAND = ("restore", "--all-pvcs", "--all-namespaces", "--cluster-bank", NAME, "--site", SITE, "--same-run", "--wait")
 """That of docs/disaster-recovery.md without --yes, so that the plan and the confirmation are measured too."""
@@ -54,7 +54,7 @@ def _measure(bench: Bench, case: Case, versions: Sequence[Version]) -> None:
     bench.drop(case.name)
     for version in versions:
         with ExitStack() as opened:
-            site = RecoverySite(bench, opened, version, case)
+            site = MeasuredRecoveryCluster(bench, opened, version, case)
             site.prepare()
             with site.measure(names.RECOVERY) as stages:
                 stages.update(site.recover())
@@ -69,8 +69,8 @@ def verify_volumes(pvcs: Sequence[Pvc], pvs: Sequence[Object], images: Mapping[s
     the content of each existing volume, by its ID."""
     reserved = []
     for pv in pvs:
-        claim = pv["spec"]["claimRef"]
-        pvc = Pvc(claim["namespace"], claim["name"])
+        reference = pv["spec"]["claimRef"]
+        pvc = Pvc(reference["namespace"], reference["name"])
         image = images.get(pv["spec"]["csi"]["volumeHandle"])
         if image is None or not recovery_bank.has_content_of(pvc, image):
             raise ValueError(f"the volume for {pvc.namespace}/{pvc.name} does not have its data")
@@ -79,7 +79,7 @@ def verify_volumes(pvcs: Sequence[Pvc], pvs: Sequence[Object], images: Mapping[s
         raise ValueError(f"the {len(reserved)} PVs do not match the {len(pvcs)} PVCs")
 
 
-class RecoverySite(Site):
+class MeasuredRecoveryCluster(MeasuredCluster):
     def prepare(self) -> None:
         """Fill the bucket as the lost site has left it, and follow steps 1 and 2 of the runbook."""
         recovery_bank.fill(self.s3.store, self.pvcs)

@@ -11,7 +11,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.facts import GIB, ImageFacts, VolumeFacts
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.process import SystemClock, UlidGenerator
+from cinderbank.system.process import SystemClock, UlidGenerator
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.bench.cluster_site import KEY, NAME, PREFIX, SITE, STORAGE_CLASS, Pvc
@@ -71,7 +71,7 @@ def _write_run(bank: StoredBank, pvcs: Mapping[str, Pvc]) -> None:
         )
         bank.open_session(SITE, transfer.backup_id, volume_id)
         run_backup(transfer, bank, glance, ProgressMeter(GIB, lambda _: None))
-        bank.seal(SITE, transfer.backup_id, volume_id)
+        bank.commit(SITE, transfer.backup_id, volume_id)
 
 
 def _pvc_tags(pvc: Pvc) -> dict[str, str]:

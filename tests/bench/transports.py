@@ -5,11 +5,11 @@ from tests.bench.bench import Bench
 from tests.bench.cinderbank_job import CinderbankJob
 from tests.bench.ground import SITE, running_operator
 from tests.bench.peers import compare
-from tests.stage import devices
-from tests.stage.site import Stage
+from tests.fixtures import devices
+from tests.fixtures.site import RealSites
 
 
-def run(bench: Bench, stage: Stage) -> None:
+def run(bench: Bench, stage: RealSites) -> None:
     site = stage.site(SITE)
     with devices.nodes(stage), running_operator(site, on_node=True) as operator:
         device = CinderbankJob(site, operator, names.OWN, "Device")

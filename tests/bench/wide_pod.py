@@ -1,4 +1,5 @@
-"""Runs a Job of part `wide` on the rig's node, where the kubelet states its budget and the kernel enforces its limit.
+"""Runs a Job of part `wide` on the test environment's node, where the kubelet states its budget and the kernel enforces
+its limit.
 
 The Job copies a backup between two banks. That needs no volume, and holds the buffers of a restore and of a backup.
 """
@@ -24,10 +25,10 @@ from tests.bench.disk_tools import Own
 from tests.bench.ground import SITE, stage_with
 from tests.bench.measurement import Measurement
 from tests.bench.shell import LIMIT_SECONDS
-from tests.rig.paths import CLONE
-from tests.stage import devices
-from tests.stage.cloud import until
-from tests.stage.site import OPERATOR_NAMESPACE, Site
+from tests.environment.paths import CLONE
+from tests.fixtures import devices
+from tests.fixtures.cloud import until
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 
 
 def job_memory_bytes(case: str) -> dict[str, int]:
@@ -52,7 +53,7 @@ def copy_in_pods(bench: Bench, tool: Own) -> None:
                 _set_memory(site, names.CHART_MEMORY)
 
 
-def _set_memory(site: Site, case: str) -> None:
+def _set_memory(site: RealSite, case: str) -> None:
     resources = {kind: {"memory": f"{size >> 20}Mi"} for kind, size in job_memory_bytes(case).items()}
     change = {"template": {"spec": {"containers": [{"name": "job", "resources": resources}]}}}
     site.namespace(OPERATOR_NAMESPACE).run("patch", "podtemplate", TEMPLATE, "--patch", json.dumps(change))

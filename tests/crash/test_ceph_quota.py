@@ -10,7 +10,7 @@ from cinderbank.facts import GIB, FreeQuota
 from cinderbank.policy.stuck_cleanup import quota_held_by, volumes_lacking_quota
 from tests.builders import volume
 from tests.crash.test_ceph import UNUSABLE
-from tests.crash.test_quota import Project
+from tests.crash.test_quota import ProjectWithQuota
 from tests.crash.test_sets import hook
 from tests.fakes.ceph import KEYS, configured_cluster
 from tests.fakes.transfers import FakeTransfers
@@ -20,7 +20,7 @@ URL = "https://cloud.example"
 
 @pytest.fixture
 def project(tmp_path):
-    made = Project()
+    made = ProjectWithQuota()
     clients = made.clients
     clients.auth_url = clients.cinder.url = URL
     clients.authorities = None
@@ -36,7 +36,7 @@ def transports(project):
     return [project.raw(key)["status"]["transport"] for key in project.keys]
 
 
-def test_backups_take_turns_at_the_quota_for_one_snapshot(project):
+def test_backups_alternate_at_the_quota_for_one_snapshot(project):
     for _ in range(3):
         project.backup(10)
     project.leave(volumes=0, snapshots=1, gigabytes=10, per_volume_gigabytes=1).all_complete()

@@ -20,7 +20,7 @@ FILLED = READING[1:]
 
 
 def delete(simulation: RestoreSimulation) -> None:
-    """As the bank's owner does it, and then a collection."""
+    """As the bank's owner does it, and then a garbage collection."""
     simulation.bank.sessions[BACKUP_ID].has_tombstone = True
     simulation.bank.collect()
 
@@ -37,7 +37,7 @@ def deleted_after(stage: str) -> RestoreSimulation:
 
 def ended_well(simulation: RestoreSimulation) -> bool:
     """Whether it was restored; else it says that the backup is not there, and left nothing."""
-    outcome = simulation.stored.record.memory.outcome
+    outcome = simulation.stored.record.state.outcome
     assert outcome is not None and outcome.final
     if outcome.phase is Phase.COMPLETED:
         assert_restored(simulation)

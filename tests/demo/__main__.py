@@ -12,11 +12,11 @@ from typing import Any
 from tests.demo import quick
 from tests.demo.screen import Screen, table
 from tests.demo.sizes import DemoFailed, sizes
-from tests.rig.rig import Rig
-from tests.stage.cloud import Content
-from tests.stage.namespace import TERMINAL, Namespace, Object, phase_of
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Site, Stage
+from tests.environment.real_environment import RealEnvironment
+from tests.fixtures.cloud import Content
+from tests.fixtures.namespace import TERMINAL, Namespace, Object, phase_of
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import RealSite, RealSites
 
 SAMPLES = ROOT / "deploy" / "samples"
 CONTENT = Content(size_gib=3, used_mib=600, seed=20)
@@ -30,13 +30,13 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))  # so that the operators end, too
     screen = Screen(steps=6)
     screen.title("Start two OpenStack sites, two Kubernetes clusters and one S3 server")
-    code = subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT).returncode
+    code = subprocess.run([sys.executable, "-m", "tests.environment", "up"], cwd=ROOT).returncode
     if code in (1, 2):  # for a reason that the preflight cannot see, such as a package mirror that is out of reach
         print("\nThe real sites did not start (see above; `make demo-down` stops the rest). Running `make demo-quick`.")
         return quick.main()
     if code:
         return 1
-    stage = Stage(Rig.open())
+    stage = RealSites(RealEnvironment.open())
     a, b = stage.site("a"), stage.site("b")
     operators = []
     try:
@@ -51,7 +51,7 @@ def main() -> int:
         play(screen, a, b)
         invite(screen)
     except DemoFailed as error:
-        print(f"\nThe demo failed: {error}\nLogs: {stage.rig.state / 'log'}", file=sys.stderr)
+        print(f"\nThe demo failed: {error}\nLogs: {stage.test_env.state / 'log'}", file=sys.stderr)
         return 1
     finally:
         for operator in operators:
@@ -59,12 +59,12 @@ def main() -> int:
     return 0
 
 
-def play(screen: Screen, a: Site, b: Site) -> None:
+def play(screen: Screen, a: RealSite, b: RealSite) -> None:
     at_a, at_b = a.namespace(NAMESPACE), b.namespace(NAMESPACE)
 
     screen.title(f"Site A: a volume of {CONTENT.size_gib} GiB, {CONTENT.used_mib} MiB of it used")
     volume_id = a.cloud.make_volume(NAME, CONTENT)
-    screen.say(f"Cinder volume {volume_id} on {a.stage.rig.backend('a')}")
+    screen.say(f"Cinder volume {volume_id} on {a.stage.test_env.backend('a')}")
     furnish(screen, a, at_a)
 
     screen.title("Site A: kubectl create -f deploy/samples/backup.yaml, for that volume")
@@ -79,7 +79,7 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     create(at_b, "restore.yaml", {"source": source, "target": {"name": NAME}})
     back = follow(screen, at_b, "volumerestore")
     restored_id = back["status"]["volumeID"]
-    screen.say(f"Cinder volume {restored_id} on {b.stage.rig.backend('b')}")
+    screen.say(f"Cinder volume {restored_id} on {b.stage.test_env.backend('b')}")
 
     screen.title("Compare the two volumes directly on the storage back ends, without Cinder or Glance")
     screen.compare(a.volume_sha256(volume_id), b.volume_sha256(restored_id))
@@ -90,7 +90,7 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     print("\n" + table(figures(done, back)))
 
 
-def furnish(screen: Screen, site: Site, namespace: Namespace) -> None:
+def furnish(screen: Screen, site: RealSite, namespace: Namespace) -> None:
     """Secrets by kubectl, the BackupBank from its sample."""
     s3 = site.stage.environment
     namespace.create()

@@ -12,15 +12,15 @@ import pytest
 
 from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
-from tests.e2e.conftest import Running, Scene, make_scene
-from tests.rig import debian_tree
-from tests.rig.debian_tree import BOOTED, GUEST_BYTES, Tree
-from tests.rig.openstack import volumes
-from tests.stage.cloud import GIB, MIB
-from tests.stage.docs import blocks, shell
-from tests.stage.namespace import condition
-from tests.stage.person import Person
-from tests.stage.site import Stage, backup, restore
+from tests.e2e.conftest import Running, SiteNamespaces, make_scene
+from tests.environment import debian_tree
+from tests.environment.debian_tree import BOOTED, GUEST_BYTES, Tree
+from tests.environment.openstack import volumes
+from tests.fixtures.cloud import GIB, MIB
+from tests.fixtures.docs import blocks, shell
+from tests.fixtures.namespace import condition
+from tests.fixtures.person import Person
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(2400)]
 
@@ -28,8 +28,8 @@ VOLUME, BACKUP = "debian", "of-debian"
 
 
 @dataclass(frozen=True)
-class BackedUp:
-    scene: Scene
+class BackedUpBootVolume:
+    scene: SiteNamespaces
     volume_id: str
     backup_id: str
 
@@ -40,17 +40,19 @@ def tree() -> Tree:
 
 
 @pytest.fixture(scope="module")
-def guest(stage: Stage, a: Running, b: Running, tree: Tree) -> Iterator[BackedUp]:
+def guest(stage: RealSites, a: Running, b: Running, tree: Tree) -> Iterator[BackedUpBootVolume]:
     scene, cloud = make_scene(stage, a, b, "boot"), a.site.cloud
     volume_id = cloud.make_blank_volume(VOLUME, GUEST_BYTES // GIB)
     try:
         with tree.guest.open("rb") as file:
             pieces = enumerate(iter(partial(file.read, MIB), b""))
-            stage.rig.site("a").write_volume(volume_id, ((at * MIB, data) for at, data in pieces if data.strip(b"\0")))
+            stage.test_env.site("a").write_volume(
+                volume_id, ((at * MIB, data) for at, data in pieces if data.strip(b"\0"))
+            )
         cloud.connection.block_storage.set_volume_bootable_status(volume_id, True)
         scene.at_a.apply(backup(BACKUP, source={"volumeID": volume_id}))
         done = scene.at_a.wait_phase("volumebackup", BACKUP, "Completed", seconds=1200)
-        yield BackedUp(scene, volume_id, done["status"]["backupID"])
+        yield BackedUpBootVolume(scene, volume_id, done["status"]["backupID"])
     finally:
         cloud.delete_volume(volume_id)
 
@@ -60,14 +62,16 @@ def require_booted(console: str) -> None:
     assert "0 loaded units listed" in console.partition(BOOTED)[2], console
 
 
-def test_the_restored_volume_boots(guest: BackedUp, stage: Stage, b: Running, tree: Tree, tmp_path: Path) -> None:
+def test_the_restored_volume_boots(
+    guest: BackedUpBootVolume, stage: RealSites, b: Running, tree: Tree, tmp_path: Path
+) -> None:
     there, disk = guest.scene.at_b, tmp_path / "disk"
     there.apply(restore(VOLUME, backup_id=guest.backup_id))
     volume_id = there.wait_phase("volumerestore", VOLUME, "Completed", seconds=1200)["status"]["volumeID"]
     try:
         assert b.site.cloud.volume(volume_id).is_bootable
         with disk.open("wb") as file:
-            file.writelines(volumes.blocks(stage.rig.site("b"), volume_id))
+            file.writelines(volumes.blocks(stage.test_env.site("b"), volume_id))
         subprocess.run(["cmp", disk, tree.guest], check=True)
         qemu = "qemu-system-x86_64 -m 1G -nic none -nographic -no-reboot"
         drive = '-drive "file=$PWD/disk,format=raw,if=virtio"'
@@ -77,7 +81,9 @@ def test_the_restored_volume_boots(guest: BackedUp, stage: Stage, b: Running, tr
         b.site.cloud.delete_volume(volume_id)
 
 
-def test_it_boots_from_the_bank_as_the_docs_say(guest: BackedUp, b: Running, tree: Tree, tmp_path: Path) -> None:
+def test_it_boots_from_the_bank_as_the_docs_say(
+    guest: BackedUpBootVolume, b: Running, tree: Tree, tmp_path: Path
+) -> None:
     person = Person(b.site, guest.scene.at_b, tmp_path)
     # Should qemu fail, the server must not outlive the shell. `wait` gives its exit code.
     before = "exec </dev/null; trap 'kill $(jobs -p) 2>/dev/null || true' EXIT"
@@ -89,7 +95,7 @@ def test_it_boots_from_the_bank_as_the_docs_say(guest: BackedUp, b: Running, tre
 
 @pytest.mark.parametrize("by", ["volume", "backup", "point"])
 def test_a_file_is_fetched_through_the_backup_bank(
-    by: str, guest: BackedUp, a: Running, b: Running, tree: Tree, tmp_path: Path
+    by: str, guest: BackedUpBootVolume, a: Running, b: Running, tree: Tree, tmp_path: Path
 ) -> None:
     scene, source = guest.scene, f"backup/{BACKUP}" if by == "backup" else VOLUME
     person = Person(a.site, scene.at_a, tmp_path) if by == "backup" else Person(b.site, scene.at_b, tmp_path)

@@ -11,15 +11,15 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.mappings import deep_merge
-from tests.e2e.conftest import Running, Scene
-from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
-from tests.stage import runbook
-from tests.stage.cloud import MIB, until
-from tests.stage.cloudnative_pg import controller
-from tests.stage.namespace import Namespace, Object
-from tests.stage.person import Person
-from tests.stage.shop import delete_with_volumes
+from cinderbank.text.mappings import deep_merge
+from tests.e2e.conftest import Running, SiteNamespaces
+from tests.e2e.test_pvcs import bound, driver, pvc_manifest  # noqa: F401  a fixture
+from tests.fixtures import runbook
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.cloudnative_pg import controller
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.person import Person
+from tests.fixtures.shop import delete_with_volumes
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly, pytest.mark.usefixtures("driver")]
 
@@ -45,7 +45,7 @@ STATEFUL_SET: Object = {
         },
         # Only the field manager shows that this label is not a controller's.
         "volumeClaimTemplates": [
-            deep_merge(claim("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})
+            deep_merge(pvc_manifest("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})
         ],
     },
 }
@@ -62,7 +62,9 @@ def finish_initdb(home: Namespace) -> None:
     home.wait("pod", "pg-1", bool, seconds=LIMIT_SECONDS)
 
 
-def test_the_controller_adopts_the_restored_database(a: Running, b: Running, scene: Scene, tmp_path: Path) -> None:
+def test_the_controller_adopts_the_restored_database(
+    a: Running, b: Running, scene: SiteNamespaces, tmp_path: Path
+) -> None:
     lost, home = scene.at_a, scene.at_b
     with ExitStack() as stack:
         for site, each in ((a.site, lost), (b.site, home)):
@@ -73,7 +75,7 @@ def test_the_controller_adopts_the_restored_database(a: Running, b: Running, sce
         contents = {}
         for name, volume_id in volumes(lost).items():
             until(lambda it=volume_id: a.site.cloud.volume(it).status == "available", LIMIT_SECONDS, name)
-            a.site.stage.rig.site("a").write_volume(volume_id, [(0, random.Random(name).randbytes(MIB))])
+            a.site.stage.test_env.site("a").write_volume(volume_id, [(0, random.Random(name).randbytes(MIB))])
             contents[name] = a.site.volume_sha256(volume_id)
         Person(a.site, lost, tmp_path / "at-a").runs("backup", *(f"--pvc={name}" for name in contents), "--wait")
 

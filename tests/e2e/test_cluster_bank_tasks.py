@@ -12,13 +12,13 @@ import pytest
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, READ, WRITE, deploy, first_backup, in_each, unique
 from tests.e2e.test_pods import in_pod, pod
-from tests.rig import apt, s3
-from tests.stage.cloud import until
-from tests.stage.cluster_bank import CHECK, CREATE, User, administrator, limited_to, team_member
-from tests.stage.docs import blocks
-from tests.stage.locked_bucket import LockedBucket
-from tests.stage.namespace import GROUP, condition
-from tests.stage.site import Site
+from tests.environment import apt, s3
+from tests.fixtures.cloud import until
+from tests.fixtures.cluster_bank import CHECK, CREATE, User, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks
+from tests.fixtures.locked_bucket import LockedBucket
+from tests.fixtures.namespace import GROUP, condition
+from tests.fixtures.site import RealSite
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
 
@@ -29,8 +29,8 @@ HELD_FOR_EVER = "example.org/never"
 
 
 @dataclass(frozen=True)
-class Installation:
-    site: Site
+class ClusterBankInstallation:
+    site: RealSite
     admin: User
     offsite_bucket: str
     names: dict[str, str]
@@ -64,8 +64,8 @@ class Installation:
 
 @pytest.fixture(scope="module")
 def installation(stage, shared_nodes, tmp_path_factory):
-    apt.ensure(stage.rig, [package for program, package in PACKAGES.items() if not shutil.which(program)])
-    site, server = stage.site("b"), s3.ready_store(stage.rig, s3.MINIO)
+    apt.ensure(stage.test_env, [package for program, package in PACKAGES.items() if not shutil.which(program)])
+    site, server = stage.site("b"), s3.ready_store(stage.test_env, s3.MINIO)
     names = dict(zip(ROLES, unique(*ROLES), strict=True))
     selected = list(names.values())
     offsite_bucket = LockedBucket(server).name
@@ -88,7 +88,7 @@ def installation(stage, shared_nodes, tmp_path_factory):
             copy_to_offsite(admin, offsite_bucket)
             for name in running:
                 admin.runs(f"kubectl -n {name} wait bank/cluster --for=condition=Copied --timeout=10m")
-            yield Installation(site, admin, offsite_bucket, names, written)
+            yield ClusterBankInstallation(site, admin, offsite_bucket, names, written)
         finally:
             print(admin.home.run("get", "cbank,bank,vbp,vbk,vrs,pvc,pv", "--all-namespaces", "-o", "wide"))
             admin.home.run("delete", "cbank", "before", "offsite", "--ignore-not-found", "--wait=false")

@@ -15,13 +15,13 @@ from cinderbank.bank.format.crypto import encode_kek
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import gone_from_cinder
 from tests.fakes.locked_site import KEK
-from tests.stage import devices
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import TERMINAL, phase_of
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE, backup
+from tests.fixtures import devices
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import TERMINAL, phase_of
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE, backup
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster]
 nightly = pytest.mark.nightly
@@ -40,7 +40,7 @@ def digest_of_two_gib():
     return digest.hexdigest()
 
 
-class BackedUp:
+class BackedUpVolume:
     """A volume with a backup. After each restore, the new volume takes its place, and the old one is deleted."""
 
     def __init__(self, stage, path, folder, at_end):
@@ -54,7 +54,7 @@ class BackedUp:
             write_client_files(site, folder)
             entry = cluster_entry(site, "main", home.name) | {"directory": str(folder)}
         settings = {"CINDERBANK_CEPH_CLUSTERS": json.dumps([entry])} if path == "Ceph" else devices.enable(site)
-        settings.setdefault("CINDERBANK_CSI_AUTH_URLS", stage.rig.site(site.letter).auth_url)
+        settings.setdefault("CINDERBANK_CSI_AUTH_URLS", stage.test_env.site(site.letter).auth_url)
         s3 = site.bank("main", prefix=home.name, endpoint=self.gate.url)["spec"]["s3"]
         site.furnish(home, prefix="", s3=s3, maintenance={"suspend": True}, encryption={"keySecretRef": {"name": "k"}})
         home.secret("k", {"key": encode_kek(KEK).decode()})
@@ -70,7 +70,7 @@ class BackedUp:
 
     def write(self, *offsets, length=MIB):
         pieces = [(each, self.rng.randbytes(length)) for each in offsets]
-        self.site.stage.rig.site(self.site.letter).write_volume(self.volume_id, pieces)
+        self.site.stage.test_env.site(self.site.letter).write_volume(self.volume_id, pieces)
 
     def start(self, *options):
         [made] = self.person.items("restore", "backup/data", "--delta", "--yes", *options)
@@ -95,7 +95,7 @@ def data(request, stage, tmp_path_factory):
     if request.param != "Ceph":
         request.getfixturevalue("nodes")
     with ExitStack() as at_end:
-        yield BackedUp(stage, request.param, tmp_path_factory.mktemp("delta"), at_end)
+        yield BackedUpVolume(stage, request.param, tmp_path_factory.mktemp("delta"), at_end)
 
 
 def test_changes_data_in_a_hole_and_properties_of_the_old_volume_are_gone(data):

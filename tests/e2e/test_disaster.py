@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
-from tests.stage import runbook
-from tests.stage.cloud import Content
-from tests.stage.docs import bank_variables, cli_program, prepared, shell
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Stage, backup
+from tests.e2e.conftest import Running, SiteNamespaces
+from tests.fixtures import runbook
+from tests.fixtures.cloud import Content
+from tests.fixtures.docs import bank_variables, cli_program, prepared, shell
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import RealSites, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
@@ -34,7 +34,7 @@ class Lost:
 
 
 @pytest.fixture
-def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
+def lost(stage: RealSites, a: Running, b: Running, scene: SiteNamespaces) -> Iterator[Lost]:
     """Volumes with a backup each; then nothing of site A answers any more.
 
     Site B has a volume of its own in the same bank, which did not burn.
@@ -52,19 +52,21 @@ def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
     scene.at_b.wait_phase("vbk", "of-b", "Completed", seconds=900)
     contents = {each: a.site.volume_sha256(each) for each in ids}
     a.operator.kill()
-    supervisor = stage.rig.supervisor
+    supervisor = stage.test_env.supervisor
     for name in supervisor.recorded():
         if name.startswith(OF_SITE_A):
             supervisor.kill(name)
     yield Lost(contents, scene.prefix)
-    subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT, check=True)
+    subprocess.run([sys.executable, "-m", "tests.environment", "up"], cwd=ROOT, check=True)
     a.operator.start()
     for each in ids:
         cloud.delete_volume(each)
     b.site.cloud.delete_volume(unharmed)
 
 
-def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lost, tmp_path: Path) -> None:
+def test_the_runbook_as_written(
+    stage: RealSites, b: Running, scene: SiteNamespaces, lost: Lost, tmp_path: Path
+) -> None:
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")
     folder = prepared(tmp_path, b.site)

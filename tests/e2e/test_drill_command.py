@@ -5,11 +5,11 @@ import json
 import pytest
 
 from tests.e2e.test_cluster_bank import create_pvc_with_data, unique, wait_for_pvcs
-from tests.rig import s3
-from tests.stage.cloud import GIB
-from tests.stage.cluster_bank import INSTALL, administrator, limited_to, team_member
-from tests.stage.docs import blocks, with_openrc
-from tests.stage.locked_bucket import LockedBucket
+from tests.environment import s3
+from tests.fixtures.cloud import GIB
+from tests.fixtures.cluster_bank import INSTALL, administrator, limited_to, team_member
+from tests.fixtures.docs import blocks, with_openrc
+from tests.fixtures.locked_bucket import LockedBucket
 
 pytestmark = [
     pytest.mark.timeout(1800),
@@ -35,7 +35,7 @@ def test_all_pvcs_are_reported_and_a_missing_chunk_or_backup_fails(stage, tmp_pa
     log_in, generate_key, init, *wait_and_show = blocks("README.md")[3].removeprefix(INSTALL).splitlines()
     site = stage.site("b")
     good, damaged, new = names = unique("good", "damaged", "new")
-    server = s3.ready_store(stage.rig, s3.MINIO)
+    server = s3.ready_store(stage.test_env, s3.MINIO)
     bucket = LockedBucket(server, has_lock=False)
     variables = {"AWS_ACCESS_KEY_ID": server.keys.access_key, "AWS_SECRET_ACCESS_KEY": server.keys.secret_key}
     variables |= {"S3_ENDPOINT": server.endpoint, "S3_BUCKET": bucket.name, "S3_PREFIX": "production"}

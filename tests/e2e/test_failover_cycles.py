@@ -33,11 +33,11 @@ from tests.e2e.test_standby_application import (
     wait_for_standby,
     wait_until_detached,
 )
-from tests.stage import runbook
-from tests.stage.cloud import until
-from tests.stage.databases import allow_hooks
-from tests.stage.gate import Hold
-from tests.stage.shop import LIMIT_SECONDS, wait_for_backups
+from tests.fixtures import runbook
+from tests.fixtures.cloud import until
+from tests.fixtures.databases import allow_hooks
+from tests.fixtures.gate import Hold
+from tests.fixtures.shop import LIMIT_SECONDS, wait_for_backups
 
 pytestmark = [
     pytest.mark.timeout(5400),
@@ -77,7 +77,7 @@ def back_up(shop, trigger):
     """Completes a run, and returns the snapshot time of each PVC."""
     shop.start_run(trigger)
     shop.wait_until_protected()
-    return [*map(shop.snapshot_time, shop.claims)]
+    return [*map(shop.snapshot_time, shop.pvcs)]
 
 
 def digests_of_volumes(shop):
@@ -115,7 +115,7 @@ def fail_back(shops, number, *, with_standby):  # noqa: F811
     wait_for_backups(first.home)
     refusal = shops.follow(PLAN, code=1)  # the interrupted run has data that B never got
     shops.follow(STOP_SOURCE)
-    shops.follow(forced_move(refusal, first.home.name, first.claims))
+    shops.follow(forced_move(refusal, first.home.name, first.pvcs))
     assert {*first.volumes().values()} <= wait_for_backups(first.home)
     if with_standby:
         assert first.volumes() == ready

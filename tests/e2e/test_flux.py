@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from cinderbank.api.suspension import annotated_site
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, unique, wait_for_pvcs
-from tests.e2e.test_pvcs import STORAGE_CLASS, claim
+from tests.e2e.test_pvcs import STORAGE_CLASS, pvc_manifest
 from tests.e2e.without_nodes import (
     LABELS,
     STATEFUL_SET,
@@ -22,21 +22,21 @@ from tests.e2e.without_nodes import (
     wait_for_backups,
     write_data,
 )
+from tests.fixtures import runbook
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cluster_bank import SELECTOR_KEY, User
+from tests.fixtures.docs import blocks
+from tests.fixtures.flux import KUSTOMIZATION, Flux, controller
+from tests.fixtures.namespace import GROUP, Namespace, condition, phase_of, secret
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 from tests.gitops.flux import FILE as HEALTH_CHECKS
-from tests.stage import runbook
-from tests.stage.bucket import Bucket
-from tests.stage.cluster_bank import SELECTOR_KEY, User
-from tests.stage.docs import blocks
-from tests.stage.flux import KUSTOMIZATION, Flux, controller
-from tests.stage.namespace import GROUP, Namespace, condition, phase_of, secret
-from tests.stage.site import OPERATOR_NAMESPACE, Site
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 
 [KUSTOMIZATIONS] = [each for each in blocks("docs/gitops.md", "yaml") if "dependsOn" in each]
 COMPONENT = {"spec": yaml.safe_load(HEALTH_CHECKS.read_text())["spec"]}
 KEY = base64.b64encode(os.urandom(32)).decode()
-APPLICATION = [STATEFUL_SET, deep_merge(claim("data", "cinder"), {"metadata": {"labels": LABELS}})]
+APPLICATION = [STATEFUL_SET, deep_merge(pvc_manifest("data", "cinder"), {"metadata": {"labels": LABELS}})]
 PVCS = ("data", "table-db-0")
 BACKUP = {
     "apiVersion": GROUP,
@@ -71,7 +71,7 @@ def bank_directory(site, namespace):
 
 @dataclass
 class ManagedSite:
-    site: Site
+    site: RealSite
     admin: User
     flux: Flux
     home: Namespace
@@ -112,7 +112,7 @@ def check_no_drift(at):
     """Flux logs what its server-side dry run has found for each object."""
     at.flux.sync()
     actions = {}
-    for line in at.site.stage.rig.log(f"kustomize-controller-{at.site.letter}").read_text().splitlines():
+    for line in at.site.stage.test_env.log(f"kustomize-controller-{at.site.letter}").read_text().splitlines():
         if at.flux.revision in line and "server-side apply completed" in line:
             actions |= json.loads(line)["output"]
     assert {"ClusterBackupBank/cluster", f"VolumeBackupPolicy/{at.home.name}/db"} <= actions.keys()

@@ -4,9 +4,9 @@ import pytest
 
 from cinderbank.backup.size import MAX_EXTENSION_GIB
 from tests.e2e.test_refusals import quota
-from tests.stage.cloud import GIB, Content
-from tests.stage.disk_images import head
-from tests.stage.site import backup, restore
+from tests.fixtures.cloud import GIB, Content
+from tests.fixtures.disk_images import head
+from tests.fixtures.site import backup, restore
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -19,7 +19,7 @@ class Volume:
         self.id = site.make_volume("proven", content)
 
     def write(self, data):
-        self.site.stage.rig.site(self.site.letter).write_volume(self.id, [(0, data)])
+        self.site.stage.test_env.site(self.site.letter).write_volume(self.id, [(0, data)])
 
     def back_up(self, name, phase="Completed"):
         self.here.apply(backup(name, source={"volumeID": self.id}, retryLimit=0))

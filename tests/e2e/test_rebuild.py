@@ -12,13 +12,13 @@ import pytest
 from tests.e2e.conftest import Running
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_pvcs import STORAGE_CLASS, gone_from_cinder
-from tests.stage import devices
-from tests.stage.cloud import until
-from tests.stage.docs import blocks, cli_program, shell
-from tests.stage.namespace import Namespace, Object, condition
-from tests.stage.person import Command, Person
-from tests.stage.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
-from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
+from tests.fixtures import devices
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import blocks, cli_program, shell
+from tests.fixtures.namespace import Namespace, Object, condition
+from tests.fixtures.person import Command, Person
+from tests.fixtures.shop import LIMIT_SECONDS, Shop, delete_with_volumes, wait_for_backups
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite, RealSites
 
 pytestmark = [
     pytest.mark.timeout(3600),
@@ -33,20 +33,20 @@ TABLE = "CREATE TABLE orders (n integer PRIMARY KEY)"
 
 
 @contextmanager
-def serving(site: Site, *names: str, attaches: bool = False) -> Iterator[Running]:
+def serving(site: RealSite, *names: str, attaches: bool = False) -> Iterator[Running]:
     """An operator for these new namespaces. Each has a bank, on the prefix of its name."""
     site.install()
     site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
     site.install_persistent_volumes()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     site.namespace("default").apply(STORAGE_CLASS, LATE)
     settings = {
         "CINDERBANK_NAMESPACES": ",".join(names),
-        "CINDERBANK_CSI_AUTH_URLS": site.stage.rig.site(site.letter).auth_url,
+        "CINDERBANK_CSI_AUTH_URLS": site.stage.test_env.site(site.letter).auth_url,
         "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "4",
     }
     operator = site.operator(settings | (devices.enable(site) if attaches else {}))
-    operator.log = site.stage.rig.log(f"operator-{site.letter}-{names[0]}")
+    operator.log = site.stage.test_env.log(f"operator-{site.letter}-{names[0]}")
     with ExitStack() as at_end:
         at_end.callback(operator.stop)
         for home in map(site.namespace, names):
@@ -67,8 +67,8 @@ def bank_id(home: Namespace) -> str:
     return str(ready["status"]["bankID"])
 
 
-def test_the_same_chart_at_b_finds_the_data_of_a(stage: Stage, tmp_path: Path) -> None:
-    """In two namespaces side by side: one has its volumes reserved, the claims of the other have a dataSourceRef."""
+def test_the_same_chart_at_b_finds_the_data_of_a(stage: RealSites, tmp_path: Path) -> None:
+    """In two namespaces side by side: one has its volumes reserved, the PVCs of the other have a dataSourceRef."""
     a, b = stage.site("a"), stage.site("b")
     reserved, filled = names = [f"{each}-{os.urandom(3).hex()}" for each in ("reserved", "filled")]
     with serving(a, *names) as at_a:
@@ -121,7 +121,7 @@ def restores(shop: Shop) -> dict[str, Object]:
 
 
 def write(shop: Shop, number: int) -> None:
-    """Each claim gets other data, so that no two volumes can be mixed up."""
+    """Each PVC gets other data, so that no two volumes can be mixed up."""
     for replica, db in enumerate(shop.databases):
         db.sql(f"INSERT INTO orders VALUES ({replica * 100 + number})")
     shop.in_web(f"echo {number} >> /data/numbers; sync -f /data")
@@ -161,7 +161,7 @@ def one_restart(shop: Shop, *parts: str) -> Iterator[None]:
     assert Counter(after.values()) == Counter(before.values())
 
 
-def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
+def test_three_replicas_go_back_and_forth(stage: RealSites, tmp_path: Path) -> None:
     site, name = stage.site("a"), f"rollback-{os.urandom(3).hex()}"
     with serving(site, name) as running:
         shop = Shop(site, site.namespace(name), replicas=3)
@@ -186,7 +186,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
 
             until(has_happened, LIMIT_SECONDS, what)
 
-        # The last replica does not end until it is told to, so the swap cannot be over before the last kill.
+        # The last replica does not end until it is told to, so the rollback cannot be over before the last kill.
         rollback = ("rollback", "--statefulset=db", "--yes")
         shop.databases[2].run("touch", "/tmp/linger")
         with one_restart(shop, "db"):
@@ -236,7 +236,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
         assert {site.cloud.volume(each).status for each in first_volumes.values()} == {"available"}, "they are kept"
 
 
-def test_the_rollback_page_as_written(stage: Stage, tmp_path: Path) -> None:
+def test_the_rollback_page_as_written(stage: RealSites, tmp_path: Path) -> None:
     preview, roll_back, undo, list_volumes, delete_retained = blocks("docs/rollback.md")
     site, name = stage.site("a"), f"page-{os.urandom(3).hex()}"
     with serving(site, name):

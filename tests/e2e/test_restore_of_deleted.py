@@ -1,6 +1,6 @@
 """A backup is deleted at its site while another site restores it.
 
-The proxy in front of the S3 server (stage/gate.py) holds back the requests of site b until the deletion is complete.
+The proxy in front of the S3 server (fixtures/gate.py) holds back the requests of site b until the deletion is complete.
 """
 
 import re
@@ -8,20 +8,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
-from tests.rig import s3 as rig_s3
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import Content
-from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import Object, condition, phase_of
-from tests.stage.site import Stage, backup, restore
+from tests.e2e.conftest import Running, SiteNamespaces
+from tests.environment import s3 as env_s3
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import Content
+from tests.fixtures.gate import LIMIT_SECONDS, Gate, Hold
+from tests.fixtures.namespace import Object, condition, phase_of
+from tests.fixtures.site import RealSites, backup, restore
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.nightly]
 
 NAMES = ("unpinned", "early", "late")
 
 
-def reading_keys(stage: Stage, prefix: str) -> dict[str, str]:
+def reading_keys(stage: RealSites, prefix: str) -> dict[str, str]:
     """S3 keys that may read this bank and nothing else, as a Secret has them."""
     bucket = f"arn:aws:s3:::{stage.environment['S3_BUCKET']}"
     statements = [
@@ -29,7 +29,7 @@ def reading_keys(stage: Stage, prefix: str) -> dict[str, str]:
         {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": [f"{bucket}/{prefix}/*"]},
     ]
     policy = {"Version": "2012-10-17", "Statement": statements}
-    keys = rig_s3.restricted_keys(rig_s3.store(stage.rig, rig_s3.MINIO), policy)
+    keys = env_s3.restricted_keys(env_s3.store(stage.test_env, env_s3.MINIO), policy)
     return {"access-key-id": keys.access_key, "secret-access-key": keys.secret_key}
 
 
@@ -42,9 +42,9 @@ def has_reason(found: Object, kind: str, reason: str) -> bool:
     return condition(found, kind).get("reason") == reason
 
 
-@pytest.mark.skipif(rig_s3.chosen() != rig_s3.MINIO, reason="keys that may read only are MinIO's")
+@pytest.mark.skipif(env_s3.chosen() != env_s3.MINIO, reason="keys that may read only are MinIO's")
 def test_a_restore_ends_right_or_clearly_when_its_backup_is_deleted(
-    scene: Scene, a: Running, b: Running, stage: Stage, gate: Gate, tmp_path: Path
+    scene: SiteNamespaces, a: Running, b: Running, stage: RealSites, gate: Gate, tmp_path: Path
 ) -> None:
     volume_id = a.site.make_volume("going", Content(size_gib=1, used_mib=60, seed=31))
     shell = BankShell(tmp_path, stage.environment, scene.prefix, "site-a")
@@ -68,7 +68,7 @@ def test_a_restore_ends_right_or_clearly_when_its_backup_is_deleted(
         assert b.site.cloud.temporaries() == []
         assert left_of(name) == []
 
-    # The bank at b: with all rights, and with keys that can only read.
+    # The bank at b: with all permissions, and with keys that can only read.
     main = b.site.bank("main", prefix=scene.prefix, endpoint=gate.url)
     main["spec"]["validation"] = {"interval": "2s"}
     scene.at_b.secret("reader", reading_keys(stage, scene.prefix))

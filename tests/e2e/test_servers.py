@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.conftest import Running, Scene
+from tests.e2e.conftest import Running, SiteNamespaces
 from tests.e2e.test_policy import children, policy
-from tests.rig.openstack import installation, nova
-from tests.stage import devices
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import Content, until
-from tests.stage.databases import allow_hooks, database, sample_hooks
-from tests.stage.docs import blocks, shell
-from tests.stage.namespace import Namespace, condition
-from tests.stage.operator_process import ROOT
-from tests.stage.site import Site, Stage
+from tests.environment.openstack import installation, nova
+from tests.fixtures import devices
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.databases import allow_hooks, database, sample_hooks
+from tests.fixtures.docs import blocks, shell
+from tests.fixtures.namespace import Namespace, condition
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.site import RealSite, RealSites
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 
@@ -27,14 +27,14 @@ NAME = "db-1"
 BACKUP, RESTORE, *_ = blocks("docs/servers.md")
 
 
-class Server:
+class NamedServer:
     """The server NAME at one site."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: RealSite) -> None:
         self.site = site
 
     def _call(self, method: str, path: str, body: object = None) -> Any:
-        url = self.site.stage.rig.site(self.site.letter).compute_url + path
+        url = self.site.stage.test_env.site(self.site.letter).compute_url + path
         version = {"OpenStack-API-Version": "compute 2.47"}
         answer = self.site.cloud.connection.session.request(url, method, json=body, headers=version)
         return answer.content and answer.json()
@@ -64,7 +64,10 @@ class Server:
     def attach(self, volume_id: str) -> Path:
         self._call("POST", self._attachments, {"volumeAttachment": {"volumeId": volume_id}})
         self._wait_for(volume_id, "in-use")
-        return nova.disks_of(self.site.stage.rig.site(self.site.letter), self.read()["id"]) / f"virtio-{volume_id[:20]}"
+        return (
+            nova.disks_of(self.site.stage.test_env.site(self.site.letter), self.read()["id"])
+            / f"virtio-{volume_id[:20]}"
+        )
 
     def detach(self, volume_id: str) -> None:
         self._call("DELETE", f"{self._attachments}/{volume_id}")
@@ -85,14 +88,14 @@ class Server:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def nodes(stage: Stage) -> Iterator[None]:
+def nodes(stage: RealSites) -> Iterator[None]:
     with devices.nodes(stage):
         yield
 
 
 @pytest.fixture
-def servers(a: Running, b: Running, scene: Scene) -> Iterator[tuple[Server, Server]]:
-    found = Server(a.site), Server(b.site)
+def servers(a: Running, b: Running, scene: SiteNamespaces) -> Iterator[tuple[NamedServer, NamedServer]]:
+    found = NamedServer(a.site), NamedServer(b.site)
     yield found
     for server, home in zip(found, (scene.at_a, scene.at_b), strict=True):
         home.run("delete", "vbp,vbk,vrs", "--all")
@@ -110,7 +113,12 @@ def typed(command: str, folder: Path, home: Namespace | None = None) -> str:
 
 
 def test_a_database_under_load_has_every_committed_row_at_b(
-    stage: Stage, a: Running, b: Running, scene: Scene, servers: tuple[Server, Server], tmp_path: Path
+    stage: RealSites,
+    a: Running,
+    b: Running,
+    scene: SiteNamespaces,
+    servers: tuple[NamedServer, NamedServer],
+    tmp_path: Path,
 ) -> None:
     (old, new), here, there = servers, scene.at_a, scene.at_b
     root, files = (a.site.make_volume(name, Content(1, 3, seed)) for seed, name in enumerate(("root", "files")))
@@ -128,7 +136,7 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     hooks = sample_hooks("postgresql", "fsfreeze", timeout="5m", maxFreeze="10m")
     hooks[0]["before"] += "\npsql -U postgres -Atc 'SELECT max(n) FROM orders' > /tmp/committed"
     run["spec"]["template"]["spec"]["hooks"] = hooks
-    with database(stage.rig, here, "postgresql", device) as db, db.load():
+    with database(stage.test_env, here, "postgresql", device) as db, db.load():
         here.apply(run)
         until(lambda: len(children(here)) == 3, LIMIT_SECONDS, "a backup of each volume")
         for name in children(here):
@@ -150,8 +158,8 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     assert (found["status"], found["image"], found["flavor"]["original_name"]) == ("ACTIVE", "", nova.FLAVOR_ID)
     root, data, files = new.volumes()
     assert [b.site.volume_sha256(each) for each in (root, files)] == hashes
-    new.detach(data)  # the rig's hypervisor has devices only for volumes that are attached later
-    with database(stage.rig, there, "postgresql", new.attach(data)) as restored:
+    new.detach(data)  # the test environment's hypervisor has devices only for volumes that are attached later
+    with database(stage.test_env, there, "postgresql", new.attach(data)) as restored:
         rows = restored.rows()
     print(f"{committed} rows before the freeze, {len(rows)} restored, {db.committed} at the end of the backup")
     assert rows == [*range(1, len(rows) + 1)]
@@ -159,7 +167,12 @@ def test_a_database_under_load_has_every_committed_row_at_b(
 
 
 def test_a_server_from_an_image_comes_back_without_kubernetes(
-    stage: Stage, a: Running, b: Running, scene: Scene, servers: tuple[Server, Server], tmp_path: Path
+    stage: RealSites,
+    a: Running,
+    b: Running,
+    scene: SiteNamespaces,
+    servers: tuple[NamedServer, NamedServer],
+    tmp_path: Path,
 ) -> None:
     (old, new), here = servers, scene.at_a
     old.create(imageRef=nova.IMAGE_ID)
@@ -171,7 +184,7 @@ def test_a_server_from_an_image_comes_back_without_kubernetes(
     BankShell(tmp_path, stage.environment, scene.prefix, "site-b")  # writes bank.yaml
     restore = f"cinderbank restore --server {NAME} --bank bank.yaml --os-cloud b --yes"
     command = typed(restore, tmp_path).splitlines()[-1]
-    shell(command, tmp_path, installation.program(stage.rig, "openstack"), OS_CLOUD="b")
+    shell(command, tmp_path, installation.program(stage.test_env, "openstack"), OS_CLOUD="b")
     new.wait_active()
     assert [b.site.cloud.volume(each).name for each in new.volumes()] == ["one", "two"]
     new.delete()

@@ -1,5 +1,5 @@
 """A standby gives the bytes of one run, on real Cinder. `Ceph` and `Device` write RBD at site A, and `NFS` is a device
-at site B. tests/life/standby.py interrupts every step on fakes."""
+at site B. tests/simulation/scenarios/test_standby.py interrupts every step on fakes."""
 
 import json
 import os
@@ -17,13 +17,13 @@ from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from tests.e2e.test_policy import children, policy
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.fakes.locked_site import KEK
-from tests.stage import devices
-from tests.stage.ceph import cluster_entry, write_client_files
-from tests.stage.cloud import GIB, MIB, Content, until
-from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import condition, phase_of
-from tests.stage.person import Person
-from tests.stage.site import OPERATOR_NAMESPACE
+from tests.fixtures import devices
+from tests.fixtures.ceph import cluster_entry, write_client_files
+from tests.fixtures.cloud import GIB, MIB, Content, until
+from tests.fixtures.gate import Gate, Hold
+from tests.fixtures.namespace import condition, phase_of
+from tests.fixtures.person import Person
+from tests.fixtures.site import OPERATOR_NAMESPACE
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.alone, pytest.mark.disaster]
 nightly = pytest.mark.nightly
@@ -35,7 +35,7 @@ def holds(found, type_):
     return condition(found, type_).get("status") == "True"
 
 
-class Sites:
+class StandbySites:
     """Two volumes under a policy, an encrypted bank, and a namespace that reads it through a gate."""
 
     def __init__(self, stage, transport, folder, at_end):
@@ -74,7 +74,7 @@ class Sites:
     def _serve(self, site, home, settings, at_end, /, **bank):
         self.furnish(site, home, **bank)
         operator = site.operator({**settings, "CINDERBANK_NAMESPACES": home.name})
-        operator.log = site.stage.rig.log(f"operator-{home.name}")
+        operator.log = site.stage.test_env.log(f"operator-{home.name}")
         operator.start()
         at_end.callback(operator.stop)
         at_end.callback(home.run, "delete", "vsb,vbp,vrs,vbk", "--all", "--timeout=120s")
@@ -95,7 +95,7 @@ class Sites:
                 (offsets[len(self.runs)], bytes(MIB)),
             ]
             pieces.append((self.rng.randrange(1024) * MIB, self.rng.randbytes(MIB)))
-            self.a.stage.rig.site("a").write_volume(volume_id, pieces)
+            self.a.stage.test_env.site("a").write_volume(volume_id, pieces)
 
     def back_up(self):
         trigger, earlier = str(len(self.runs)), children(self.source)
@@ -132,7 +132,9 @@ class Sites:
 
     def tamper(self, volume_id):
         self.b.cloud.attach(volume_id)
-        self.b.stage.rig.site(self.b.letter).write_volume(volume_id, [(self.rng.randrange(GIB - 9), b"a stranger")])
+        self.b.stage.test_env.site(self.b.letter).write_volume(
+            volume_id, [(self.rng.randrange(GIB - 9), b"a stranger")]
+        )
         self.b.cloud.detach(volume_id)
 
     def kill_jobs(self):
@@ -165,7 +167,7 @@ def sites(request, stage, tmp_path):
     if request.param != "Ceph":
         request.getfixturevalue("nodes")
     with ExitStack() as at_end:
-        yield Sites(stage, request.param, tmp_path, at_end)
+        yield StandbySites(stage, request.param, tmp_path, at_end)
 
 
 def through(*transports):
@@ -191,7 +193,7 @@ def test_an_extension_an_expired_base_and_foreign_writes(sites):
     until(
         lambda: (cloud.volume(data).size, cloud.volume(data).status) == (2, "available"), LIMIT_SECONDS, "the extension"
     )
-    sites.a.stage.rig.site("a").write_volume(data, [(2 * GIB - 3, b"end")])
+    sites.a.stage.test_env.site("a").write_volume(data, [(2 * GIB - 3, b"end")])
     sites.back_up()
     assert sites.compared_all() == {False}
 

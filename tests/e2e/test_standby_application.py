@@ -21,13 +21,13 @@ from tests.e2e.test_failback import (
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, bank_id, serving, write
 from tests.e2e.test_standby import LIMIT_SECONDS, holds
-from tests.rig.up import up
-from tests.stage import runbook
-from tests.stage.cloud import until
-from tests.stage.docs import bank_variables, blocks, cli_program, shell
-from tests.stage.namespace import condition
-from tests.stage.person import Person
-from tests.stage.shop import Shop
+from tests.environment.up import up
+from tests.fixtures import runbook
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import bank_variables, blocks, cli_program, shell
+from tests.fixtures.namespace import condition
+from tests.fixtures.person import Person
+from tests.fixtures.shop import Shop
 
 pytestmark = [
     pytest.mark.timeout(3600),
@@ -104,7 +104,7 @@ def delete_standby_with_volumes(shop, name):
 
 def wait_for_standby(shops):
     """Waits until the standby at B has A's last run."""
-    oldest = f"{min(map(shops.first.snapshot_time, shops.first.claims)):%FT%TZ}"
+    oldest = f"{min(map(shops.first.snapshot_time, shops.first.pvcs)):%FT%TZ}"
     shops.second.home.wait(
         "vsb",
         "site-a",
@@ -120,9 +120,9 @@ def site_a_killed(stage):
     nova-compute stays, because it holds the loop devices of the node's disks. The kernel would give their numbers to
     volumes of B, and A's node would mount those after its restart.
     """
-    for name in stage.rig.supervisor.recorded():
+    for name in stage.test_env.supervisor.recorded():
         if name.startswith(("site-a.", "cluster-a.")) and name != "site-a.nova-compute":
-            stage.rig.supervisor.kill(name)
+            stage.test_env.supervisor.kill(name)
     try:
         yield
     finally:

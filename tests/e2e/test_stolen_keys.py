@@ -9,13 +9,13 @@ import pytest
 
 from cinderbank.bank.format.crypto import encode_kek
 from tests.contract.bank.conftest import ready
+from tests.environment import s3 as env_s3
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK
-from tests.rig import s3 as rig_s3
-from tests.stage.cloud import Content, until
-from tests.stage.docs import blocks, cli_program, shell
-from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
-from tests.stage.person import Person
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.docs import blocks, cli_program, shell
+from tests.fixtures.locked_bucket import PREFIX, LockedBucket, aged_bank
+from tests.fixtures.person import Person
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600)]
 GIB = 1 << 30
@@ -26,7 +26,7 @@ def is_locked(status):
 
 
 def back_up_by_the_operator(here, bucket, keys, volume_id, more):
-    """A policy makes two backups with a copy each, under the printed rights. Returns their ids."""
+    """A policy makes two backups with a copy each, under the printed permissions. Returns their ids."""
     copies = LockedBucket(bucket.server)
     for name, place, its_keys in (("copies", copies, copies.keys()), ("main", bucket, keys)):
         (here.folder / "access-key-id").write_text(its_keys.access_key)
@@ -58,7 +58,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
-@pytest.mark.parametrize("name", [rig_s3.MINIO, rig_s3.RADOSGW])
+@pytest.mark.parametrize("name", [env_s3.MINIO, env_s3.RADOSGW])
 def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     bucket, keys, site, young = aged_bank(
         ready(name), chunks=1020, old=8, young=3, is_encrypted=is_encrypted, seconds=45

@@ -10,9 +10,9 @@ import pytest
 
 from tests.e2e.conftest import Running
 from tests.e2e.test_ui import browser  # noqa: F401
-from tests.stage.cloud import Content, until
-from tests.stage.namespace import phase_of
-from tests.stage.person import Person
+from tests.fixtures.cloud import Content, until
+from tests.fixtures.namespace import phase_of
+from tests.fixtures.person import Person
 from tests.ui.browser import Browser
 from tests.ui.command import command, user
 
@@ -34,7 +34,7 @@ class Overview:
         }
 
     def save(self, name: str) -> None:
-        self.browser.save_at_both_sizes(self.running.site.stage.rig.state / "pictures" / f"overview-{name}")
+        self.browser.save_at_both_sizes(self.running.site.stage.test_env.state / "pictures" / f"overview-{name}")
 
     def wait_for_states(self, **states: str) -> None:
         """Wait until the list of volumes has exactly one row for each of the three, with this state."""

@@ -5,11 +5,11 @@ from contextlib import suppress
 
 import pytest
 
-from tests.stage.cloud import until
-from tests.stage.gate import Hold
-from tests.stage.installation import SECONDS, Installation
-from tests.stage.namespace import GROUP, Refused, condition
-from tests.stage.releases import RELEASES, stored, unpack
+from tests.fixtures.cloud import until
+from tests.fixtures.gate import Hold
+from tests.fixtures.installation import SECONDS, Installation
+from tests.fixtures.namespace import GROUP, Refused, condition
+from tests.fixtures.releases import RELEASES, stored, unpack
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(2400)]
 
@@ -68,7 +68,7 @@ def test_the_operator_is_replaced_during_an_update_of_a_standby(stage, gate, tmp
         found.apply("backup", source={"volumeID": source})
         found.completed("vbk", "db")
         standby_volume = found.apply_standby()["volumeID"]
-        stage.rig.site("a").write_volume(source, [(0, b"changed")])
+        stage.test_env.site("a").write_volume(source, [(0, b"changed")])
         with gate.holding(Hold("GET", "/chunks/")) as read:
             found.apply("backup", "second", source={"volumeID": source}, incremental="Full")
             backup_id = found.completed("vbk", "second")["backupID"]

@@ -6,15 +6,15 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, volume_id
-from tests.e2e.test_pvcs import STORAGE_CLASS, claim
-from tests.rig.up import up
-from tests.stage.cloud import MIB, until
-from tests.stage.cluster_bank import User
-from tests.stage.docs import prepared
-from tests.stage.namespace import Namespace, Object
-from tests.stage.operator_process import ROOT
-from tests.stage.shop import delete_with_volumes
-from tests.stage.site import OPERATOR_NAMESPACE, Site
+from tests.e2e.test_pvcs import STORAGE_CLASS, pvc_manifest
+from tests.environment.up import up
+from tests.fixtures.cloud import MIB, until
+from tests.fixtures.cluster_bank import User
+from tests.fixtures.docs import prepared
+from tests.fixtures.namespace import Namespace, Object
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.shop import delete_with_volumes
+from tests.fixtures.site import OPERATOR_NAMESPACE, RealSite
 
 LABELS = {"app": "db"}
 STATEFUL_SET: Object = {
@@ -28,7 +28,7 @@ STATEFUL_SET: Object = {
             "metadata": {"labels": LABELS},
             "spec": {"schedulerName": "nobody", "containers": [{"name": "db", "image": "localhost/none"}]},
         },
-        "volumeClaimTemplates": [claim("table", "cinder")],
+        "volumeClaimTemplates": [pvc_manifest("table", "cinder")],
     },
 }
 TEAM_POLICY: Object = {
@@ -40,16 +40,16 @@ TEAM_POLICY: Object = {
 
 
 @contextmanager
-def administrator(site: Site, folder: Path, namespaces: list[str], **variables: str) -> Iterator[User]:
+def administrator(site: RealSite, folder: Path, namespaces: list[str], **variables: str) -> Iterator[User]:
     """Run the CSI provisioner, and the operator as a process. Deletes the namespaces and the bank at the end."""
     up(only=("csi",))
     system = site.namespace(OPERATOR_NAMESPACE)
     site.install()
     site.install_persistent_volumes()
-    site.allow_replacing_claims()
+    site.allow_replacing_pvcs()
     system.run("apply", "--server-side", "-f", str(ROOT / "deploy/cluster-banks.yaml"))
     system.apply(STORAGE_CLASS)
-    auth_url = site.stage.rig.site(site.letter).auth_url
+    auth_url = site.stage.test_env.site(site.letter).auth_url
     # Flux looks every five seconds, so it still sees each state that lasts until a retry.
     operator = site.operator({"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_BLOCKED_RETRY_SECONDS": "15"})
     with ExitStack() as at_end:
@@ -63,16 +63,16 @@ def administrator(site: Site, folder: Path, namespaces: list[str], **variables: 
         yield User(system, prepared(folder, site), **variables)
 
 
-def write_data(site: Site, home: Namespace, *pvcs: str) -> dict[str, str]:
+def write_data(site: RealSite, home: Namespace, *pvcs: str) -> dict[str, str]:
     """Give each PVC new random data, and return the digests of their volumes."""
     for name in pvcs:
         found = volume_id(home, name)
         until(lambda it=found: site.cloud.volume(it).status == "available", LIMIT_SECONDS, f"the volume of {name}")
-        site.stage.rig.site(site.letter).write_volume(found, [(MIB, os.urandom(MIB))])
+        site.stage.test_env.site(site.letter).write_volume(found, [(MIB, os.urandom(MIB))])
     return digests(site, home, *pvcs)
 
 
-def digests(site: Site, home: Namespace, *pvcs: str) -> dict[str, str]:
+def digests(site: RealSite, home: Namespace, *pvcs: str) -> dict[str, str]:
     return {name: site.volume_sha256(volume_id(home, name)) for name in pvcs}
 
 

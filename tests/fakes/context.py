@@ -3,7 +3,6 @@
 from dataclasses import fields
 from typing import Any
 
-from cinderbank.cache import Cache
 from cinderbank.controllers.context.clients import Context, DeviceSettings
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.protection_reports import ProtectionReports
@@ -11,6 +10,7 @@ from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.work_queue import RunQueue
+from cinderbank.system.cache import Cache
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 
@@ -33,14 +33,14 @@ class FakeContext(Context):
             "inventory": ResourceInventory(),
             "clock": FakeClock(),
             "transfer_slots": 1,
-            "turns": RunQueue(1, lambda key: None),
+            "run_queue": RunQueue(1, lambda key: None),
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
-            "surveys": OwnerCache(),
+            "owner_cache": OwnerCache(),
             "origins": Cache(1000),
             "protection_reports": ProtectionReports(),
-            "claim_restores": RestoreIndex(),
+            "pvc_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})
         for name in given.keys() - names:

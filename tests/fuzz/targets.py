@@ -47,7 +47,7 @@ CHUNK_KEY = layout.chunk(SITE, BACKUP, 1, 0)
 MANIFEST_KEY = layout.manifest(SITE, BACKUP, VOLUME)
 
 _FIXED_BYTES = 2 << 20
-"""Room for what Python itself holds on to: buffers, caches, an error's text."""
+"""Space for what Python itself holds on to: buffers, caches, an error's text."""
 
 
 @dataclass(frozen=True)
@@ -190,7 +190,7 @@ def read_block_hashes(body: bytes) -> None:
 
 
 def read_wide_index(body: bytes) -> None:
-    """A collection reads entries in another way than a restore: it must keep all that the restore would read."""
+    """A garbage collection reads entries in another way than a restore: it must keep all that the restore would read."""
     count = max(1, len(body) // index.WIDE_ENTRY_BYTES)
     entries = list(index.read_part(body, Geometry(count * CHUNK, CHUNK, count, 64), 0, 3, "fuzz"))
     assert b"".join(index.pack_entry(each, index.WIDE_ENTRY_BYTES) for each in entries) == body
@@ -224,7 +224,7 @@ def read_journal(body: bytes) -> None:
 
 def _journal_samples() -> tuple[bytes, ...]:
     store, width = MemoryStore(), index.WIDE_ENTRY_BYTES
-    journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, most_entries=2, entry_bytes=width)
+    journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, max_entries=2, entry_bytes=width)
     journal.note(Entry(0, b"h" * HASH_BYTES, 1, 100, 0, 1))
     journal.note(Entry(2, b"i" * HASH_BYTES, 1, 0, 0, 1, (IndexedObject(0, 1, 1, 300),)))
     plain = bytes(Envelope().decode(store.objects[_JOURNAL_KEY], MAX_CHUNK_BYTES, _JOURNAL_KEY, may_be_less=True))

@@ -1,21 +1,21 @@
-"""Installs deploy/ at site A of the rig, and gives tests the API with the rights of the operator."""
+"""Installs deploy/ at site A of the test environment, and gives tests the API with the permissions of the operator."""
 
 from collections.abc import Iterator
 
 import pytest
 
 from cinderbank.kube.client import KubeApi
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
 
 
 @pytest.fixture(scope="module")
-def stage() -> Stage:
-    return Stage(required_rig())
+def stage() -> RealSites:
+    return RealSites(required_test_env())
 
 
 @pytest.fixture(scope="module")
-def site(stage: Stage) -> Site:
+def site(stage: RealSites) -> RealSite:
     """Installed anew for each module: one of them takes the CRDs away."""
     found = stage.site("a")
     found.install()
@@ -23,6 +23,6 @@ def site(stage: Stage) -> Site:
 
 
 @pytest.fixture(scope="module")
-def api(site: Site) -> Iterator[KubeApi]:
+def api(site: RealSite) -> Iterator[KubeApi]:
     with site.operator_api() as found:
         yield found

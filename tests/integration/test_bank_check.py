@@ -12,10 +12,10 @@ from cinderbank.controllers.bank.reconciler import KEPT_CHECKS
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, sample
-from tests.stage.cloud import until
-from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
-from tests.stage.operator_process import OperatorProcess
-from tests.stage.site import Site
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import GROUP, Namespace, Object, Refused, condition
+from tests.fixtures.operator_process import OperatorProcess
+from tests.fixtures.site import RealSite
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -26,7 +26,7 @@ CONTENT = sample("tzrsrt", tail=100)
 
 
 @pytest.fixture(scope="module")
-def home(site: Site) -> Iterator[Namespace]:
+def home(site: RealSite) -> Iterator[Namespace]:
     found = site.namespace(f"checks-{os.urandom(3).hex()}")
     found.create()
     yield found
@@ -34,7 +34,7 @@ def home(site: Site) -> Iterator[Namespace]:
 
 
 @pytest.fixture(scope="module")
-def store(site: Site, home: Namespace) -> Iterator[S3Store]:
+def store(site: RealSite, home: Namespace) -> Iterator[S3Store]:
     """The bank of this file, with two backups in it."""
     s3 = site.stage.environment
     keys = S3Credentials(s3["S3_ACCESS_KEY"], s3["S3_SECRET_KEY"])
@@ -48,7 +48,7 @@ def store(site: Site, home: Namespace) -> Iterator[S3Store]:
 
 
 @pytest.fixture(scope="module")
-def operator(site: Site, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
+def operator(site: RealSite, home: Namespace, store: S3Store) -> Iterator[OperatorProcess]:
     running = site.operator(
         {
             "CINDERBANK_NAMESPACES": home.name,
@@ -56,7 +56,7 @@ def operator(site: Site, home: Namespace, store: S3Store) -> Iterator[OperatorPr
             "CINDERBANK_RESYNC_INTERVAL_SECONDS": "5",
         }
     )
-    running.log = site.stage.rig.log(f"operator-{home.name}")
+    running.log = site.stage.test_env.log(f"operator-{home.name}")
     running.start()
     s3 = site.stage.environment
     keys = {"access-key-id": s3["S3_ACCESS_KEY"], "secret-access-key": s3["S3_SECRET_KEY"]}
@@ -81,7 +81,7 @@ def intact(status: Object) -> str:
     return condition({"status": status}, "Intact")["status"]
 
 
-def test_a_bank_that_is_whole(home: Namespace, operator: OperatorProcess, store: S3Store) -> None:
+def test_a_bank_that_is_intact(home: Namespace, operator: OperatorProcess, store: S3Store) -> None:
     home.apply(a_check("whole", level="Full"))
     status = ended(home, "whole")
     assert (status["phase"], intact(status)) == ("Completed", "True")

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.rig.helm import helm
-from tests.stage.cloud import until
-from tests.stage.docs import shell
-from tests.stage.namespace import Namespace, Refused
-from tests.stage.releases import RELEASES
-from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
+from tests.environment.helm import helm
+from tests.fixtures.cloud import until
+from tests.fixtures.docs import shell
+from tests.fixtures.namespace import Namespace, Refused
+from tests.fixtures.releases import RELEASES
+from tests.fixtures.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, RealSite, backup
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"
@@ -40,10 +40,10 @@ nightly = pytest.mark.nightly
 """For what needs the git history: `make test` also runs in a shallow clone, or in an archive."""
 
 
-class Cluster:
+class UpgradedCluster:
     """Site A's, with the namespace of a team."""
 
-    def __init__(self, site: Site, folder: Path) -> None:
+    def __init__(self, site: RealSite, folder: Path) -> None:
         self.site, self.folder = site, folder
         self.home = site.namespace(OPERATOR_NAMESPACE)
         self.team = site.namespace(f"earlier-{os.urandom(3).hex()}")
@@ -70,15 +70,15 @@ class Cluster:
         self.home.run("annotate", "crd", OURS, "meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-")
 
     def lacks(self, role: tuple[str, str], namespace: str) -> set[tuple[str, str]]:
-        """The rights of that role of today's manifest that the operator does not have in a namespace."""
-        return rights(TODAY[role]["rules"]) - self.has(namespace)
+        """The permissions of that role of today's manifest that the operator does not have in a namespace."""
+        return permissions(TODAY[role]["rules"]) - self.has(namespace)
 
     def has(self, namespace: str) -> set[tuple[str, str]]:
         review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview"}
         account = f"--as=system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
         body = json.dumps({**review, "spec": {"namespace": namespace}})
         said = self.home.run("create", account, "--validate=false", "-f", "-", "-o", "json", stdin=body)
-        return rights(json.loads(said)["status"]["resourceRules"])
+        return permissions(json.loads(said)["status"]["resourceRules"])
 
     def assert_is_today_s(self) -> None:
         for crd in json.loads(self.home.run("get", "crd", OURS, "-o", "json"))["items"]:
@@ -120,7 +120,7 @@ class Cluster:
 SERVING = ("ClusterRole", f"cinderbank-operator:{OPERATOR_NAMESPACE}")
 
 
-def rights(rules) -> set[tuple[str, str]]:
+def permissions(rules) -> set[tuple[str, str]]:
     return {(verb, resource) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
 
 
@@ -134,8 +134,8 @@ def without_pods(namespace: Namespace) -> Iterator[None]:
 
 
 @pytest.fixture
-def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
-    found = Cluster(site, tmp_path)
+def cluster(site: RealSite, tmp_path: Path) -> Iterator[UpgradedCluster]:
+    found = UpgradedCluster(site, tmp_path)
     found.team.create()
     try:
         with without_pods(found.home):
@@ -148,7 +148,7 @@ def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
 
 
 @nightly
-def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Cluster) -> None:
+def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: UpgradedCluster) -> None:
     cluster.install(FIRST, NAMESPACED)
     with cluster.keeping_a_backup():
         cluster.run(NAMESPACED)
@@ -157,11 +157,11 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
     cluster.run(
         'for each in watch replace; do kubectl -n "$TEAM" apply -f deploy/overlays/namespaced/$each-claims.yaml; done'
     )
-    for_claims = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
-    for_claims.add(("list", "pods"))
-    until(lambda: for_claims <= cluster.has(cluster.team.name), 240, "the rights for claims")
-    assert not for_claims & cluster.has("default")
-    assert cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"])
+    for_pvcs = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
+    for_pvcs.add(("list", "pods"))
+    until(lambda: for_pvcs <= cluster.has(cluster.team.name), 240, "the rights for claims")
+    assert not for_pvcs & cluster.has("default")
+    assert cluster.lacks(SERVING, "default") == permissions(TODAY[SERVING]["rules"])
     assert ("create", "jobs") in cluster.lacks(("Role", "cinderbank-jobs"), cluster.team.name)
     [container] = cluster.home.get("deployment", OPERATOR_ACCOUNT)["spec"]["template"]["spec"]["containers"]
     assert container["env"] == [{"name": "CINDERBANK_NAMESPACES", "value": OPERATOR_NAMESPACE}]
@@ -176,7 +176,7 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
     ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole",
          "fourth-one-file", "fourth-whole", "fifth-one-file", "fifth-whole", "sixth-one-file", "sixth-whole"],
 )  # fmt: skip
-def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: Cluster) -> None:
+def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: UpgradedCluster) -> None:
     # Other tests have applied the CRDs, under managers that a user's cluster does not have.
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():
@@ -192,7 +192,7 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
     [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE), (FIFTH, ONE_FILE), (SIXTH, ONE_FILE)],
     ids=["first", "second", "third", "fourth", "fifth", "sixth"],
 )
-def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
+def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: UpgradedCluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():
         notes = cluster.run(f"{TAKE_OVER} --set persistentVolumes=true")
@@ -205,7 +205,9 @@ def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluste
         values = f"--set replicas=2 --set 'namespaces={{{cluster.team.name}}}'"
         assert "WARNING" not in cluster.run(f"helm upgrade {RELEASE} {values}")
         assert cluster.home.get("deployment", OPERATOR_ACCOUNT)["spec"]["replicas"] == 2
-        until(lambda: cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"]), 240, "the end of rights")
+        until(
+            lambda: cluster.lacks(SERVING, "default") == permissions(TODAY[SERVING]["rules"]), 240, "the end of rights"
+        )
         cluster.run(f"helm uninstall cinderbank --namespace {OPERATOR_NAMESPACE}")
         assert cluster.home.get("deployment", OPERATOR_ACCOUNT) is None
 
@@ -214,7 +216,9 @@ def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluste
     ("resource", "named"),
     [("deploy", ""), ("deploy", f"namespace: {OPERATOR_NAMESPACE}"), ("deploy/overlays/namespaced", "")],
 )
-def test_a_kustomization_of_a_user_patches_and_moves_the_operator(resource, named, site: Site, tmp_path: Path) -> None:
+def test_a_kustomization_of_a_user_patches_and_moves_the_operator(
+    resource, named, site: RealSite, tmp_path: Path
+) -> None:
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     metadata = f"{{name: {OPERATOR_ACCOUNT}, {named}}}"
     patch = f"{{apiVersion: apps/v1, kind: Deployment, metadata: {metadata}, spec: {{replicas: 3}}}}"

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from cinderbank.kube.hooks import FOLDER
-from tests.rig import conda
-from tests.rig.paths import cache
-from tests.stage.cloud import until
-from tests.stage.databases import sample_hooks
+from tests.environment import conda
+from tests.environment.paths import cache
+from tests.fixtures.cloud import until
+from tests.fixtures.databases import sample_hooks
 from tests.unit.kube.test_hooks import Container
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(900)]
@@ -23,7 +23,7 @@ QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 only_mysql = pytest.mark.parametrize("db", ["mysql"], indirect=True)
 
 
-class Server:
+class DatabaseServer:
     def __init__(self, kind):
         self.kind = kind
 
@@ -52,7 +52,7 @@ class Server:
 
 @pytest.fixture(scope="module", params=["mysql", "mariadb"])
 def db(request):
-    found = Server(request.param)
+    found = DatabaseServer(request.param)
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         Path(folder, "my.cnf").write_text(f"[client]\nsocket={folder}/socket\n")
         patch.setenv("MYSQL_HOME", folder)

@@ -1,4 +1,4 @@
-"""The main cases of tests/life/isolation.py, with a real API server, a user with the role `edit`, and an operator that
+"""The main cases of tests/simulation/scenarios/test_team_isolation.py, with a real API server, a user with the role `edit`, and an operator that
 has only the permissions of deploy/. No volume data is transferred."""
 
 import base64
@@ -12,9 +12,12 @@ import pytest
 from cinderbank import cli
 from cinderbank.api.view import AnyKind
 from cinderbank.kube.paths import kind_path
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from tests.life.isolation_cases import (
+from cinderbank.text.mappings import deep_merge
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import GROUP, Namespace, Refused, secret
+from tests.fixtures.site import OPERATOR_NAMESPACE, ROOT
+from tests.simulation.support.isolation_cases import (
     BACKUP,
     BANK,
     CHECK,
@@ -25,9 +28,6 @@ from tests.life.isolation_cases import (
     RESTORE,
     STANDBY,
 )
-from tests.stage.cloud import until
-from tests.stage.namespace import GROUP, Namespace, Refused, secret
-from tests.stage.site import OPERATOR_NAMESPACE, ROOT
 
 SECONDS = 60
 CANARY = "confidential"

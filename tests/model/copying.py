@@ -1,12 +1,12 @@
 """Copies the model's bank as any tool might, and repairs an incomplete copy."""
 
 from tests.model.actors import Actor
-from tests.model.place import Place, Violation
-from tests.model.settling import collection_at
-from tests.model.store import Key, Request, Roll, Seal, is_ok
+from tests.model.place import ModelLocation, Violation
+from tests.model.settling import gc_at
+from tests.model.store import Commit, DeletionRecord, Key, Request, is_ok
 
 
-def copier(source: Place, target: Place, passes: int, *, overwrites: bool) -> Actor:
+def copier(source: ModelLocation, target: ModelLocation, passes: int, *, overwrites: bool) -> Actor:
     """Each pass lists the source and copies what is missing, or different, in any order."""
     for _ in range(passes):
         there = set(source.backups())
@@ -23,7 +23,7 @@ def copier(source: Place, target: Place, passes: int, *, overwrites: bool) -> Ac
     target.original = None
 
 
-def _copy_once(source: Place, target: Place, *, overwrites: bool) -> Actor:
+def _copy_once(source: ModelLocation, target: ModelLocation, *, overwrites: bool) -> Actor:
     ours, theirs = source.store, target.store
     yield Request("LIST", "everything")
     keys = list(ours.objects)
@@ -40,13 +40,13 @@ def _copy_once(source: Place, target: Place, *, overwrites: bool) -> Actor:
         yield Request("PUT", key.kind, key.session)
         if key.kind == "tomb":
             target.deleted.add(key.session)
-        elif isinstance(value, Roll):
+        elif isinstance(value, DeletionRecord):
             target.deleted |= value.over
         theirs.put(key, value)
 
 
-def repairer(place: Place) -> Actor:
-    """`bank repair`: a whole manifest without an OK seal gets one."""
+def repairer(place: ModelLocation) -> Actor:
+    """`bank repair`: a whole manifest without an OK commit record gets one."""
     store = place.store
     for session in sorted({k.session for k in store.objects if k.kind.startswith("manifest")}):
         yield Request("GET", "seal", session)
@@ -56,8 +56,8 @@ def repairer(place: Place) -> Actor:
         manifest = store.manifest(session)
         if store.get("tomb", session) or manifest is None or not place.whole(session):
             continue
-        is_kept = yield from collection_at(place).keeps(session, manifest)
-        if not is_kept and place.protocol.repair_asks_the_rolls:
+        is_kept = yield from gc_at(place).keeps(session, manifest)
+        if not is_kept and place.protocol.repair_asks_the_deletion_records:
             continue
         yield Request("PUT", "seal", session)
-        store.put(Key("seal", session), Seal(manifest))
+        store.put(Key("seal", session), Commit(manifest))

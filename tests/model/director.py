@@ -4,13 +4,13 @@ import random
 from collections.abc import Callable
 
 from tests.model.actors import Actor, reader, writer
-from tests.model.collection import Collection
 from tests.model.copying import repairer
 from tests.model.deletion import delete, delete_all, discard
-from tests.model.place import Place
+from tests.model.gc import Gc
+from tests.model.place import ModelLocation
 from tests.model.protocol import Protocol
-from tests.model.settling import collection_at
-from tests.model.store import Key, Request, Store, volume_of
+from tests.model.settling import gc_at
+from tests.model.store import Key, ModelStore, Request, volume_of
 
 
 class Player:
@@ -38,23 +38,23 @@ class Player:
             self.step()
 
 
-class Stage:
+class DirectedModel:
     """A store without surprises, and actors on it; every step is checked (Violation)."""
 
-    def __init__(self, protocol: Protocol, kind: type[Store] = Store, *, has_families=False, seed=0) -> None:
-        self.place = Place(kind(random.Random(seed), loses_answers=False), protocol, has_families=has_families)
+    def __init__(self, protocol: Protocol, kind: type[ModelStore] = ModelStore, *, has_families=False, seed=0) -> None:
+        self.place = ModelLocation(kind(random.Random(seed), loses_answers=False), protocol, has_families=has_families)
 
     def play(self, actor: Actor) -> Player:
         return Player(actor, self.place.check)
 
     def writer(self, session: int, *bases: int, attempt: int = 1) -> Player:
-        """It borrows all that a base lends when that is little."""
+        """It reuses all that a base offers for reuse when that is little."""
         self.place.own.add(session)
         return self.play(writer(self.place, session, bases, attempt))
 
-    def collection(self, breaks_percent: int = 0) -> Player:
+    def gc(self, breaks_percent: int = 0) -> Player:
         """Reads one key a page."""
-        return self.play(collection_at(self.place, breaks_percent, page_rows=1).run())
+        return self.play(gc_at(self.place, breaks_percent, page_rows=1).run())
 
     def reader(self, session: int, backup: int) -> Player:
         return self.play(reader(self.place, session, backup))
@@ -81,18 +81,18 @@ class Stage:
     def delete(self, session: int) -> None:
         self.deletion(session).finish()
         if not self.place.protocol.deletion_frees_nothing:
-            # D4 follows the rules of a collection that trusts its listings.
-            self.play(Collection(self.place).free(volume_of(session))).finish()
+            # D4 follows the rules of a garbage collection that trusts its listings.
+            self.play(Gc(self.place).free(volume_of(session))).finish()
 
     def discard(self, session: int) -> None:
         self.discarding(session).finish()
 
     def collect(self, breaks_percent: int = 0) -> None:
-        self.collection(breaks_percent).finish()
+        self.gc(breaks_percent).finish()
 
-    def half_copy(self, *sessions: int) -> Stage:
-        """Another place, to which only the objects of these sessions have been copied, with rolls and links."""
-        copy = Stage(self.place.protocol, has_families=self.place.has_families)
+    def half_copy(self, *sessions: int) -> DirectedModel:
+        """Another place, to which only the objects of these sessions have been copied, with deletion records and links."""
+        copy = DirectedModel(self.place.protocol, has_families=self.place.has_families)
         copy.place.original = self.place
         for key, value in self.place.store.objects.items():
             if key.session in sessions or key.kind.startswith(("roll", "link")):

@@ -6,26 +6,26 @@ from dataclasses import dataclass
 from tests.model.actors import Actor, reader, writer
 from tests.model.copying import copier, repairer
 from tests.model.deletion import delete, delete_all, discard
-from tests.model.place import Place, Violation
+from tests.model.place import ModelLocation, Violation
 from tests.model.protocol import PROTOCOL, Protocol
 from tests.model.replicas import MAX_LAG_DAYS, REPLICAS, ReplicatedStore
-from tests.model.settling import SETTLING_DAYS, collection_at
-from tests.model.store import THIRD_VOLUME, Key, Store, volume_of
+from tests.model.settling import SETTLING_DAYS, gc_at
+from tests.model.store import THIRD_VOLUME, Key, ModelStore, volume_of
 
 STEPS = 600
-MOST_ACTORS = 7
+MAX_ACTORS = 7
 PACES = (1.0, 1.0, 0.3, 0.05)
 """How often an actor is called; the slowest is frozen for about a run."""
 LONGEST_COPY_DAYS = 25
 KINDS = (*["writer"] * 3, "again", "delete", "discard", "collect", "collect", "reader", "repair")
 LOST_KINDS = ("intent", "tomb", "chunk")
-"""What lies once. Manifests, seals and rolls lie twice."""
+"""What lies once. Manifests, commit records and deletion records lie twice."""
 
 
 @dataclass
 class Process:
     actor: Actor
-    pace: float
+    speed: float
     kind: str
     session: int | None = None
     """Of a writer."""
@@ -40,9 +40,9 @@ class Schedule:
     def __init__(self, seed: int, protocol: Protocol = PROTOCOL, *, longest_copy_days: int = LONGEST_COPY_DAYS) -> None:
         self._chance = random.Random(seed)
         self.story = self._chance.choice(("one place", "one place", "a loss", "a copy", "brought back"))
-        self.places = [Place(Store(self._chance), protocol)]
+        self.places = [ModelLocation(ModelStore(self._chance), protocol)]
         if self.story in ("a copy", "brought back"):
-            self.places.append(Place(Store(self._chance), protocol))
+            self.places.append(ModelLocation(ModelStore(self._chance), protocol))
         for place in self.places:
             place.has_patches, place.patching = seed % 4 == 2, random.Random(seed)
         self._processes: list[Process] = []
@@ -52,7 +52,7 @@ class Schedule:
         self._copy_from = self._chance.randrange(STEPS // 8, STEPS // 2)
 
     @property
-    def home(self) -> Place:
+    def home(self) -> ModelLocation:
         return self.places[0]
 
     def run(self, steps: int = STEPS) -> int:
@@ -78,11 +78,11 @@ class Schedule:
 
     def _surprise(self, dice: float) -> None:
         if dice < 0.6:
-            if len(self._processes) < MOST_ACTORS:
+            if len(self._processes) < MAX_ACTORS:
                 self._begin(self._chance.choice(self.places))
         elif dice < 0.75:
             if self._processes:
-                self._chance.choice(self._processes).pace = self._chance.choice((1.0, 0.3, 0.02))
+                self._chance.choice(self._processes).speed = self._chance.choice((1.0, 0.3, 0.02))
         elif dice < 0.9:
             late = self._chance.choice(self.places).store.late
             if late:
@@ -109,7 +109,7 @@ class Schedule:
         elif self.story == "a loss":
             self._lose()
 
-    def _copy(self, source: Place, target: Place) -> None:
+    def _copy(self, source: ModelLocation, target: ModelLocation) -> None:
         target.original = source
         passes = self._chance.choice((1, 1, 2, 3))
         actor = copier(source, target, passes, overwrites=self._chance.random() < 0.5)
@@ -142,7 +142,7 @@ class Schedule:
             self.home.lost.add(lost)
             store.delete(lost)
 
-    def _begin(self, place: Place) -> None:
+    def _begin(self, place: ModelLocation) -> None:
         if place is self.home:
             kind = self._chance.choice(self.kinds)
         elif self.story == "brought back" or not (place.original or place.copied):
@@ -155,10 +155,10 @@ class Schedule:
         if session is not None:
             actor = self._actor(place, kind, session)
             is_writer = kind in ("writer", "again")
-            pace = self._chance.choice(PACES)
-            self._processes.append(Process(actor, pace, kind, session if is_writer else None))
+            speed = self._chance.choice(PACES)
+            self._processes.append(Process(actor, speed, kind, session if is_writer else None))
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         """Which session it is about, if any; None when there is none to do this with."""
         if kind in ("delete", "discard") and place.original is not None:
             return None
@@ -172,7 +172,7 @@ class Schedule:
             return self._chance.getrandbits(40)
         return self._chance.choice(sessions) if sessions else None
 
-    def _actor(self, place: Place, kind: str, session: int) -> Actor:
+    def _actor(self, place: ModelLocation, kind: str, session: int) -> Actor:
         rows = self._chance.choice((2, 4, 8))
         if kind == "writer":
             place.started.append(session)
@@ -192,9 +192,9 @@ class Schedule:
             return repairer(place)
         if kind == "copy again":
             return copier(self.home, place, 1, overwrites=self._chance.random() < 0.5)
-        return collection_at(place, page_rows=rows).run()
+        return gc_at(place, page_rows=rows).run()
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         same = [s for s in place.backups() if volume_of(s) == volume_of(session) and s != session]
         return tuple(self._chance.sample(same, min(len(same), self._chance.randint(0, 2))))
 
@@ -203,11 +203,11 @@ class Schedule:
             return
         total = 0.0
         for process in self._processes:
-            total += process.pace
+            total += process.speed
         dice, index = self._chance.random() * total, -1
         while dice >= 0 and index < len(self._processes) - 1:
             index += 1
-            dice -= self._processes[index].pace
+            dice -= self._processes[index].speed
         # kill -9: rarely, and anywhere.
         if self._chance.random() < 0.005 and self._processes[index].kind != "copy":
             del self._processes[index]
@@ -237,12 +237,12 @@ class Schedule:
         store = place.store
         members = {m for k in store.objects if k.kind.startswith("roll") for m in store.objects[k].live}
         for session in sorted(members | set(place.started)):
-            # Operators end what they began; people delete what a collection says is lost.
+            # Operators end what they began; people delete what a garbage collection says is lost.
             is_backup = session in place.completed and session not in place.deleted
             if not is_backup and (session in members or store.chunks_of(session) or store.manifest(session)):
                 self._finish(delete(place, session))
         for _ in range(self.final_collections):
-            self._finish(collection_at(place, breaks_percent=100).run())
+            self._finish(gc_at(place, breaks_percent=100).run())
             place.store.day += 31
         needed: set[Key] = set()
         for session in place.backups():
@@ -265,8 +265,8 @@ class StaleSchedule(Schedule):
         self.places = [self.home]
         self.home.store = ReplicatedStore(self._chance)
 
-    def _begin(self, place: Place) -> None:
-        """The state of the replicas changes often. Most actors end at once, so that a week has room for several."""
+    def _begin(self, place: ModelLocation) -> None:
+        """The state of the replicas changes often. Most actors end at once, so that a week has space for several."""
         levels = self._chance.choice(((0,), (100,), (0, 50, 100, 100)))
         place.store.late_percents = tuple(self._chance.choice(levels) for _ in range(REPLICAS))
         running = len(self._processes)
@@ -274,17 +274,17 @@ class StaleSchedule(Schedule):
         if len(self._processes) > running and self._chance.random() < 0.7:
             self._finish(self._processes.pop().actor)
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         """Retention deletes the backups that new ones are based on."""
         session = super()._session(place, kind)
         if kind == "delete" and session is not None:
             return self._chance.choice(self._newest(place, session, 2))
         return session
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         return tuple(each for each in self._newest(place, session, 1) if each != session)
 
-    def _newest(self, place: Place, session: int, count: int) -> list[int]:
+    def _newest(self, place: ModelLocation, session: int, count: int) -> list[int]:
         """The newest backups of the session's volume."""
         backups = set(place.backups())
         return [each for each in place.started if each in backups and volume_of(each) == volume_of(session)][-count:]
@@ -320,27 +320,27 @@ class FamilySchedule(Schedule):
                 if self._chance.random() < share:
                     store.delete(key)
 
-    def _begin(self, place: Place) -> None:
+    def _begin(self, place: ModelLocation) -> None:
         """Half of the actors end at once: with more requests each, few would end otherwise."""
         running = len(self._processes)
         super()._begin(place)
         if len(self._processes) > running and self._processes[-1].kind != "copy again" and self._chance.random() < 0.5:
             self._finish(self._processes.pop().actor)
 
-    def _session(self, place: Place, kind: str) -> int | None:
+    def _session(self, place: ModelLocation, kind: str) -> int | None:
         session = super()._session(place, kind)
         if kind == "writer" and self._chance.random() < 1 / 3:
             return session + THIRD_VOLUME
         return session
 
-    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+    def _bases(self, place: ModelLocation, session: int) -> tuple[int, ...]:
         own = super()._bases(place, session)
         others = [each for each in place.backups() if volume_of(each) != volume_of(session)]
         if others and (not own or self._chance.random() < 0.2):
             return (self._chance.choice(others),)
         return own
 
-    def _actor(self, place: Place, kind: str, session: int) -> Actor:
+    def _actor(self, place: ModelLocation, kind: str, session: int) -> Actor:
         if kind != "delete":
             return super()._actor(place, kind, session)
         others = [each for each in place.backups() if each != session]

@@ -6,13 +6,13 @@ import struct
 from pathlib import Path
 from typing import Any
 
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.gate import Gate
 from tests.independent_reader.read_bank import Bank
 from tests.soak.ledger import Ledger, State
-from tests.stage.bucket import Bucket
-from tests.stage.gate import Gate
 
 KEPT = re.compile("(second/)?bank[.]json|sites/[^/]+/(second/)?(tombs|writers|seals|rolls)/.*")
-"""What needs no backup that names it; which seals there are is compared by itself."""
+"""What needs no backup that names it; which commit records there are is compared by itself."""
 
 
 class Reader(Bank):
@@ -22,9 +22,9 @@ class Reader(Bank):
         self.needed_keys: set[str] = set()
         super().__init__(directory, [])
 
-    def get(self, key: str, most: int) -> bytes:
+    def get(self, key: str, maximum: int) -> bytes:
         self.needed_keys.add(key)
-        return super().get(key, most)
+        return super().get(key, maximum)
 
     def chunk(self, found: dict[str, Any], entry: Any, at: int, length: int, hash_key: bytes | None) -> bytes:
         *_, block_hashes, _ = entry
@@ -48,12 +48,12 @@ def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> 
         first = directory / key.replace("second/", "", 1)
         assert not first.exists() or first.read_bytes() == (directory / key).read_bytes(), f"{key}: the copies differ"
     there = ledger.entries(State.THERE)
-    tombs = {key.rpartition("/")[2] for key in keys if "/tombs/" in key}
-    sealed = {(key.split("/")[1], key.rpartition("/")[2].partition(".")[0]) for key in keys if "/seals/" in key}
-    assert {(f"site-{entry.site}", entry.backup_id) for entry in there} == sealed
+    tombstones = {key.rpartition("/")[2] for key in keys if "/tombs/" in key}
+    committed = {(key.split("/")[1], key.rpartition("/")[2].partition(".")[0]) for key in keys if "/seals/" in key}
+    assert {(f"site-{entry.site}", entry.backup_id) for entry in there} == committed
     gone = {entry.backup_id for entry in ledger.entries(State.GONE)}
-    assert gone <= tombs, "each that was deleted has its tomb"
-    assert not tombs & {entry.backup_id for entry in there}
+    assert gone <= tombstones, "each that was deleted has its tomb"
+    assert not tombstones & {entry.backup_id for entry in there}
 
     reader = Reader(directory)
     for entry in there:
@@ -71,11 +71,12 @@ def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> 
 
 def audit_trace(gate: Gate, site: str, other: str, ledger: Ledger) -> int:
     """All that `site` (a letter) did to the other's part of the bank was to free what the other's user had
-    deleted before: it deleted such objects, and put such tombs and rolls again. Returns how many objects it deleted.
+    deleted before: it deleted such objects, and put such tombstones and deletion records again. Returns how many
+    objects it deleted.
 
-    A tomb is put again with its own bytes when the last of its data goes: its 30 days begin then.
+    A tombstone is put again with its own bytes when the last of its data goes: its 30 days begin then.
 
-    It may also put second copies. A collection restores those that it finds missing, and one that the other site is
+    It may also put second copies. A garbage collection restores those that it finds missing, and one that the other site is
     about to write looks missing too. `audit_bank` checks that all copies are equal.
     """
     part = f"/sites/site-{other}/"

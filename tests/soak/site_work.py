@@ -6,12 +6,12 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from tests.rig.openstack.volumes import nfs_file
+from tests.environment.openstack.volumes import nfs_file
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.cloud import GIB, MIB, until
+from tests.fixtures.namespace import GROUP, TERMINAL, Namespace, Object, condition, phase_of
+from tests.fixtures.site import RealSite, backup, restore
 from tests.soak.ledger import Entry, Ledger, State
-from tests.stage.bank_shell import BankShell
-from tests.stage.cloud import GIB, MIB, until
-from tests.stage.namespace import GROUP, TERMINAL, Namespace, Object, condition, phase_of
-from tests.stage.site import Site, backup, restore
 
 LIMIT_SECONDS = 900.0
 """Only what never comes is given up."""
@@ -26,7 +26,7 @@ class SiteWork:
 
     def __init__(
         self,
-        site: Site,
+        site: RealSite,
         namespace: Namespace,
         shell: BankShell,
         ledger: Ledger,
@@ -68,9 +68,9 @@ class SiteWork:
     def _change(self, volume_id: str) -> None:
         """A MiB anywhere, and a page of the first MiB, which gives a patch. Only where volumes are files: an RBD volume
         stays as it is."""
-        if self.site.stage.rig.backend(self.letter) != "nfs":
+        if self.site.stage.test_env.backend(self.letter) != "nfs":
             return
-        with open(nfs_file(self.site.stage.rig.site(self.letter), volume_id), "r+b") as disk:
+        with open(nfs_file(self.site.stage.test_env.site(self.letter), volume_id), "r+b") as disk:
             disk.seek(self._chance.randrange(GIB // MIB) * MIB)
             disk.write(self._chance.randbytes(MIB))
             disk.seek(self._chance.randrange(0, MIB, PAGE_BYTES))
@@ -119,7 +119,7 @@ class SiteWork:
             self._stop.wait(COLLECT_SECONDS)
 
     def collect(self) -> dict[str, Any]:
-        """A collection from a shell, beside those of the operators; its report."""
+        """A garbage collection from a shell, beside those of the operators; its report."""
         report = self._shell.collect()
         if report.get("refusedDeletes"):
             assert self.letter == "b" and "/site-a/" in report["refusedExample"], report

@@ -1,7 +1,7 @@
 """Starts the soak test: the operators of two sites work in one bank.
 
-Site a has all rights in the bucket, so that its collections may delete what site b has given up. Site b has the S3 keys
-that docs/security.md recommends, so that the store refuses changes to data of site a.
+Site a has all permissions in the bucket, so that its collections may delete what site b has given up. Site b has the S3
+keys that docs/security.md recommends, so that the store refuses changes to data of site a.
 """
 
 import random
@@ -13,17 +13,17 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from tests.rig import s3 as rig_s3
-from tests.rig.sigv4 import Keys
+from tests.environment import s3 as env_s3
+from tests.environment.sigv4 import Keys
+from tests.fixtures.bank_shell import BankShell
+from tests.fixtures.bucket import Bucket
+from tests.fixtures.cloud import MIB, Content, until
+from tests.fixtures.gate import Gate
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import RealSite, RealSites
 from tests.soak.audit import audit_bank, audit_trace
 from tests.soak.ledger import Ledger
 from tests.soak.site_work import LIMIT_SECONDS, SiteWork
-from tests.stage.bank_shell import BankShell
-from tests.stage.bucket import Bucket
-from tests.stage.cloud import MIB, Content, until
-from tests.stage.gate import Gate
-from tests.stage.namespace import Namespace
-from tests.stage.site import Site, Stage
 
 OTHER = {"a": "b", "b": "a"}
 KINDS = ("backup", "restore of the other's", "deletion", "collection")
@@ -32,7 +32,7 @@ SAY_SECONDS = 60.0
 
 
 def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
-    """The rights of docs/security.md, "Harden an installation", in AWS's words."""
+    """The permissions of docs/security.md, "Harden an installation", in AWS's words."""
     objects = f"arn:aws:s3:::{bucket}/{prefix}"
     rows: list[tuple[list[str], list[str]]] = [
         (["s3:ListBucket"], [f"arn:aws:s3:::{bucket}"]),
@@ -47,8 +47,8 @@ def site_policy(bucket: str, prefix: str, site: str) -> dict[str, Any]:
 
 
 def soak(
-    stage: Stage,
-    sites: Mapping[str, tuple[Site, Namespace]],
+    stage: RealSites,
+    sites: Mapping[str, tuple[RealSite, Namespace]],
     prefix: str,
     folder: Path,
     *,
@@ -102,15 +102,15 @@ def soak(
     return ledger
 
 
-def _keys(stage: Stage, prefix: str, letter: str) -> Keys:
-    store = rig_s3.store(stage.rig, rig_s3.chosen())
-    if letter == "a" or store.server != rig_s3.MINIO:
+def _keys(stage: RealSites, prefix: str, letter: str) -> Keys:
+    store = env_s3.store(stage.test_env, env_s3.chosen())
+    if letter == "a" or store.server != env_s3.MINIO:
         return store.keys
     policy = site_policy(stage.environment["S3_BUCKET"], prefix, f"site-{letter}")
-    return rig_s3.restricted_keys(store, policy)
+    return env_s3.restricted_keys(store, policy)
 
 
-def _volumes(site: Site) -> list[str]:
+def _volumes(site: RealSite) -> list[str]:
     """Two, small and mostly empty: what counts here is how often, not how much."""
     head = random.Random(0).randbytes(MIB)
     return [site.cloud.make_volume(f"soak-{number}", Content(1, 10, number, head)) for number in range(2)]

@@ -4,27 +4,27 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.rig import kubernetes
-from tests.rig.paths import CLONE
-from tests.rig.rig import Rig
-from tests.stage.namespace import Namespace
-from tests.stage.site import install
+from tests.environment import kubernetes
+from tests.environment.paths import CLONE
+from tests.environment.real_environment import RealEnvironment
+from tests.fixtures.namespace import Namespace
+from tests.fixtures.site import install
 
 ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 
 @contextmanager
-def api_server(folder: Path, tree: Path = CLONE) -> Iterator[Rig]:
-    """Cluster a of a rig of its own, with the kinds and roles of this source tree."""
-    rig = Rig.make(folder)
-    kubernetes.before_start(rig)
+def api_server(folder: Path, tree: Path = CLONE) -> Iterator[RealEnvironment]:
+    """Cluster a of a test environment of its own, with the kinds and roles of this source tree."""
+    test_env = RealEnvironment.make(folder)
+    kubernetes.before_start(test_env)
     try:
         for name in (ETCD, API_SERVER):
-            rig.supervisor.start(name)
-            rig.wait_ready(name)
-        cluster = kubernetes.cluster(rig, "a")
+            test_env.supervisor.start(name)
+            test_env.wait_ready(name)
+        cluster = kubernetes.cluster(test_env, "a")
         install(Namespace(cluster.kubectl, cluster.kubeconfig, "cinderbank-system"), tree)
-        yield rig
+        yield test_env
     finally:
         for name in (API_SERVER, ETCD):
-            rig.supervisor.kill(name)
+            test_env.supervisor.kill(name)

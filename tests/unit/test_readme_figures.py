@@ -12,7 +12,7 @@ from tests.bench.ceph import CONTENTS, one_percent
 from tests.bench.figures import Results, figures
 from tests.bench.measurement import Measurement, PartResult, summary
 from tests.bench.tables import MIB
-from tests.rig.paths import CLONE
+from tests.environment.paths import CLONE
 
 README = (CLONE / "README.md").read_text()
 BULLETS = re.findall(r"(?m)^- .*", README.partition("\n## ")[0])
@@ -37,7 +37,7 @@ def assert_states(bullet: str, *phrases: str) -> None:
     assert not re.search(r"\d", bullet)
 
 
-def test_the_first_screen_has_only_the_claims_that_are_tested_here() -> None:
+def test_the_first_screen_has_only_the_pvcs_that_are_tested_here() -> None:
     assert len(BULLETS) == 4
 
 

@@ -29,14 +29,14 @@ _AS_OF = " as of "
 
 def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the source's parent before the first temporary volume, when it is also recorded, and before the commit."""
-    source = o.memory.source
-    if source is None or o.memory.transport is None or traits_of(o.memory.transport).opens_storage:
+    source = o.state.source
+    if source is None or o.state.transport is None or traits_of(o.state.transport).opens_storage:
         return o
     # A later attempt may reuse what the first one has read, so the record never changes after the first request.
-    if intents.find(o.memory, intents.VOLUME) is None:
+    if intents.find(o.state, intents.VOLUME) is None:
         parent = _find_parent(source, context.cinder)
-        return replace(o, source_parent=parent, memory=replace(o.memory, source_parent=_record(parent)))
-    if o.memory.source_parent and o.bank is not None and o.bank.manifest:
+        return replace(o, source_parent=parent, state=replace(o.state, source_parent=_record(parent)))
+    if o.state.source_parent and o.bank is not None and o.bank.manifest:
         return replace(o, source_parent=_find_parent(source, context.cinder))
     return o
 
@@ -95,9 +95,9 @@ def wait_for_flattening(o: BackupObserved) -> Wait | None:
 
 def require_same_parent(o: BackupObserved) -> None:
     """Raise if Cinder may have flattened the source since the backup requested its temporary volume."""
-    if o.memory.source_parent is None:
+    if o.state.source_parent is None:
         return
-    before, _, updated_at = o.memory.source_parent.partition(_AS_OF)
+    before, _, updated_at = o.state.source_parent.partition(_AS_OF)
     if before != _describe(o.source_parent):
         event = "whose deletion began or ended"
     elif _may_have_survived_deletion(required(o.source_parent), updated_at):
@@ -105,7 +105,7 @@ def require_same_parent(o: BackupObserved) -> None:
     else:
         return
     raise ResourceFailed(
-        f"volume {required(o.memory.source).id} was created from {before}, {event} during this backup. On Ceph, the"
+        f"volume {required(o.state.source).id} was created from {before}, {event} during this backup. On Ceph, the"
         " temporary volume can then read zeros, so the backup is not committed. The volume itself is not affected;"
         " create a new VolumeBackup",
         reason="VolumeFailed",

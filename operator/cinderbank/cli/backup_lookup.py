@@ -20,7 +20,7 @@ from cinderbank.client.catalog.search_messages import in_command_terms
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, VolumeId
 from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 BACKUP_HELP = (
     "name or ID of the volume, pvc/[NAMESPACE/]NAME, or a specific backup as its ID, backup/NAME or point/NAME"
@@ -114,7 +114,7 @@ def _pvc_tags(
     explicit_namespace, _, name = given.rpartition("/")
     namespaces = {explicit_namespace or namespace}
     if namespaces == {""}:
-        pvcs = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
+        pvcs = (each.pvc for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
         namespaces = {each[0] for each in pvcs if each and each[1] == name}
     if len(namespaces) > 1:
         raise InvalidSpec(

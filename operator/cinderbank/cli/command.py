@@ -19,8 +19,8 @@ from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_plac
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, TRY_AGAIN, USAGE, exit_code
 from cinderbank.cli.option_types import ClusterOptions, CommandOptions
 from cinderbank.cli.output.sanitize import to_printable
-from cinderbank.durations import DURATION_EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
+from cinderbank.text.durations import DURATION_EXAMPLES, read_duration
 
 _MESSAGE_END_CHARACTERS = 400
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)
@@ -243,10 +243,10 @@ def text_arg(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]
     return read
 
 
-def int_arg(least: int, most: int) -> Callable[[str], int]:
+def int_arg(minimum: int, maximum: int) -> Callable[[str], int]:
     def read(given: str) -> int:
-        if not given.isdecimal() or not least <= int(given) <= most:
-            raise argparse.ArgumentTypeError(f"{given!r} is not a number from {least} to {most}")
+        if not given.isdecimal() or not minimum <= int(given) <= maximum:
+            raise argparse.ArgumentTypeError(f"{given!r} is not a number from {minimum} to {maximum}")
         return int(given)
 
     return read

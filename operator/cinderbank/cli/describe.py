@@ -32,10 +32,10 @@ from cinderbank.client.root_disks import left_out_warning
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
-from cinderbank.mappings import value_at
 from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
-from cinderbank.size_format import format_binary_size
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.size_format import format_binary_size
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -159,7 +159,7 @@ def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
 
 
 def _describe_pvc_restore(run: VolumeRestore) -> Iterator[tuple[str, object]]:
-    pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
+    pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.rollback, run.spec.source.undo_ref
     yield "Mode:", pvc and pvc.mode
     yield "Set:", pvc and pvc.set and f"{pvc.set.name}, of {pvc.set.size}"
     yield "Undoes:", undone and f"restore/{undone.name}"

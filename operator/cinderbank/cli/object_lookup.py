@@ -20,9 +20,9 @@ from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.drill_records import drilled_pvc
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.mappings import value_at
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
-from cinderbank.time_format import format_time, parse_time_or_none
+from cinderbank.text.mappings import value_at
+from cinderbank.text.time_format import format_time, parse_time_or_none
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 MAX_RECENT = 10
@@ -69,7 +69,7 @@ def names_of(raw: Raw) -> set[str]:
             source, pvc_ref = found.spec.source, found.spec.source.persistent_volume_claim
             names += [found.volume_name, source.volume_name, source.volume_id, pvc_ref.name if pvc_ref else None]
         case VolumeRestore():
-            names += [found.spec.target.name, PvcRestore(raw).claim, drilled_pvc(found)]
+            names += [found.spec.target.name, PvcRestore(raw).pvc, drilled_pvc(found)]
         case RecoveryPoint():
             names += [found.spec.volume_id, found.status.volume_name]
     return set(filter(None, names))
@@ -145,7 +145,7 @@ def next_step_for(raw: Raw, arguments: ClusterOptions) -> str:
             " add `--set FIELD=VALUE` for each field to change."
         )
     if is_reserved(raw):
-        return f"The volume of {title(raw)} is reserved. Create the PVC {PvcRestore(raw).claim}, or let GitOps sync it."
+        return f"The volume of {title(raw)} is reserved. Create the PVC {PvcRestore(raw).pvc}, or let GitOps sync it."
     follow = f"{suggest(arguments, 'wait', title(raw))} shows the progress."
     if needs_attention(raw) and not run.status.outcome:
         return f"The operator continues by itself after the cause is corrected. {follow}"

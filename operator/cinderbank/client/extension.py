@@ -6,7 +6,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc.extension import NOT_EXTENDED
 from cinderbank.restore.pvc_state import PvcMode
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 
 def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:
@@ -25,7 +25,7 @@ def request_extension(cluster: Cluster, raw: Raw, size_gib: int) -> Raw:
 
 def capacity_gib(raw: Raw) -> int:
     """Return the size of the largest PVC that can bind to the reserved volume now."""
-    state = VolumeRestore(raw).status.swap
+    state = VolumeRestore(raw).status.rollback
     return (state.capacity_gib or 0) if state else 0
 
 

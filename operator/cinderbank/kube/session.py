@@ -11,7 +11,7 @@ from kubernetes.client import ApiClient
 
 from cinderbank.errors import InvalidSpec, KubeAuthRefused
 from cinderbank.kube.kubeconfig import KubeLogin
-from cinderbank.tls import install_tls
+from cinderbank.system.tls import install_tls
 
 RENEWAL_PAUSE_SECONDS = 10.0
 """The pause after a renewal that did not help. Otherwise each request would start the plugin, which may open a browser."""

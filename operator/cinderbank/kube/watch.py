@@ -20,7 +20,7 @@ from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.kubeconfig import library_default_paths
 from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.model import GROUP, VERSION
-from cinderbank.tls import without_extension_checks
+from cinderbank.system.tls import without_extension_checks
 
 log = logging.getLogger(__name__)
 

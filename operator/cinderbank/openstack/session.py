@@ -41,9 +41,6 @@ from openstack.exceptions import NotSupported
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
-from cinderbank import user_yaml
-from cinderbank.address_filter import AddressDenied, install_address_filter
-from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, prefix_errors
 from cinderbank.facts import MIB
 from cinderbank.openstack.http import (
@@ -56,8 +53,11 @@ from cinderbank.openstack.http import (
     translate_errors,
 )
 from cinderbank.runs.retry import BackoffCurve
-from cinderbank.text_files import decode_text
-from cinderbank.tls import install_tls
+from cinderbank.system.address_filter import AddressDenied, install_address_filter
+from cinderbank.system.cache import Cache
+from cinderbank.system.tls import install_tls
+from cinderbank.text import user_yaml
+from cinderbank.text.text_files import decode_text
 
 MAX_CLOUDS_FILE_BYTES = 64 << 10
 

@@ -14,9 +14,9 @@ from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CopyTransfer
 from tests.contract.bank.conftest import DIRECTORY, MAIN_SERVER, Place, nightly, place
+from tests.environment.s3_servers import SEAWEEDFS
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
-from tests.rig.s3_servers import SEAWEEDFS
 
 CONTENT = sample("tzrsztzz" * 5, tail=1000)
 CHANGED = CONTENT[:CHUNK] + b"changed".ljust(CHUNK, b"!") + CONTENT[2 * CHUNK :]
@@ -82,7 +82,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runner]:
     [nightly((), ()), ((), (KEK,)), nightly((KEK,), ())],
     ids=["plain", "plain-encrypted", "encrypted-plain"],
 )
-def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
+def test_a_copy_and_the_next_one_are_intact_without_the_first_bank(
     near: Place, far: Place, runner: Runner,
     source_keks: tuple[KeyEncryptionKey, ...], target_keks: tuple[KeyEncryptionKey, ...],
 ) -> None:  # fmt: skip
@@ -94,7 +94,7 @@ def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
     second = done[OTHER_BACKUP]
     assert isinstance(second, TransferSucceeded)
     assert second.progress.bytes_processed == len(CONTENT)
-    # The tests' own backups borrow nothing, so all but the changed chunk is the first copy's.
+    # The tests' own backups reuse nothing, so all but the changed chunk is the first copy's.
     data = sum(1 for at in range(0, len(CHANGED), CHUNK) if any(CHANGED[at : at + CHUNK]))
     assert second.progress.bytes_reused == (data - 2) * CHUNK + 1000
     near.store.delete_many([row.key for row in near.store.list_keys("")])

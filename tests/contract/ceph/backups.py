@@ -36,7 +36,7 @@ def _meter(size_bytes: int, meanwhile: Hook = lambda: None) -> ProgressMeter:
     return ProgressMeter(size_bytes, lambda _: meanwhile(), clock=lambda: 0.0)
 
 
-class Backups:
+class CephBackups:
     """Restores, comparisons and `content` refer to the backup that was begun last."""
 
     def __init__(self, folder: Path) -> None:
@@ -56,7 +56,7 @@ class Backups:
         return self.last
 
     def commit(self) -> None:
-        self.bank.seal(SITE, self.last.backup_id, self.last.source.id)
+        self.bank.commit(SITE, self.last.backup_id, self.last.source.id)
 
     def finish(self, transfer: BackupTransfer, meanwhile: Hook = lambda: None) -> TransferProgress:
         meter = _meter(transfer.size_bytes, meanwhile)

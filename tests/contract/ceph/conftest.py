@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.ceph.backups import Backups
+from tests.contract.ceph.backups import CephBackups
 from tests.contract.ceph.clusters import RELEASE, Ceph, OwnCeph, SharedCeph
 from tests.contract.ceph.images import Pools, own_pools
-from tests.rig import ceph_cluster
-from tests.stage.required import missing, required_rig
+from tests.environment import ceph_cluster
+from tests.fixtures.required import missing, required_test_env
 
 collect_ignore = [] if RELEASE else ["test_release.py"]
 
@@ -21,10 +21,10 @@ def ceph() -> Iterator[Ceph]:
         with ceph_cluster.running(RELEASE) as cluster:
             yield OwnCeph(cluster)
         return
-    rig = required_rig()
-    if not rig.supervisor.is_running("ceph-osd"):
-        missing("Ceph is not up: python3 -m tests.rig up --only ceph")
-    yield SharedCeph(rig)
+    test_env = required_test_env()
+    if not test_env.supervisor.is_running("ceph-osd"):
+        missing("Ceph is not up: python3 -m tests.environment up --only ceph")
+    yield SharedCeph(test_env)
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +34,7 @@ def pools(ceph: Ceph, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pool
 
 
 @pytest.fixture
-def backups(tmp_path: Path) -> Iterator[Backups]:
-    created = Backups(tmp_path)
+def backups(tmp_path: Path) -> Iterator[CephBackups]:
+    created = CephBackups(tmp_path)
     with closing(created.store):
         yield created

@@ -1,4 +1,4 @@
-"""Reads files of backups with the real libguestfs. Needs root to make the images, and no rig."""
+"""Reads files of backups with the real libguestfs. Needs root to make the images, and no test environment."""
 
 import base64
 import json
@@ -28,14 +28,14 @@ from cinderbank.file_restore.extract import write_tree
 from cinderbank.file_restore.filesystems import open_guest_volume
 from cinderbank.file_restore.guestfish import GuestfishError
 from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
+from tests.environment import debian_tree
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
-from tests.rig import debian_tree
-from tests.stage.backed_up import back_up_image
-from tests.stage.docs import block_under, shell
-from tests.stage.operator_process import ROOT
+from tests.fixtures.backed_up import back_up_image
+from tests.fixtures.docs import block_under, shell
+from tests.fixtures.operator_process import ROOT
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
 MIB, NOBODY = 1 << 20, 65534
@@ -271,7 +271,7 @@ def test_a_lost_chunk_fails_its_files_and_no_others(tree, folder, tmp_path):
 
 @pytest.fixture
 def user(tree):
-    """Runs commands as nobody, in a folder with a bank file. The bank has a claim whose host name changed a minute ago."""
+    """Runs commands as nobody, in a folder with a bank file. The bank has a PVC whose host name changed a minute ago."""
     store, now = MemoryStore(), datetime.now(UTC)
     with tempfile.TemporaryDirectory() as name, serving(store) as server:
         home, tags = Path(name), {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}

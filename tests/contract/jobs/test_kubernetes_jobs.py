@@ -24,11 +24,11 @@ from cinderbank.ports.jobs import CheckEnded
 from tests.fakes.backups import back_up, sample
 from tests.fakes.s3_server import serving
 from tests.fakes.sts import Expiring
-from tests.stage.cloud import until
-from tests.stage.operator_process import ROOT
-from tests.stage.required import required_rig
-from tests.stage.site import Site, Stage
-from tests.stage.stand_in_node import StandInNode
+from tests.fixtures.cloud import until
+from tests.fixtures.operator_process import ROOT
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSite, RealSites
+from tests.fixtures.stand_in_node import StandInNode
 from tests.unit.jobs.test_credential_renewal import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
     ACCESS,
@@ -56,21 +56,21 @@ from tests.unit.jobs.test_processes import (  # noqa: F401
 
 
 @pytest.fixture(scope="module")
-def site() -> Site:
-    found = Stage(required_rig()).site("a")
+def site() -> RealSite:
+    found = RealSites(required_test_env()).site("a")
     found.install()
     return found
 
 
 @pytest.fixture(scope="module")
-def api(site: Site) -> Iterator[KubeApi]:
+def api(site: RealSite) -> Iterator[KubeApi]:
     with site.operator_api() as found:
         yield found
 
 
 @pytest.fixture(scope="module")
-def node(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
-    """In a namespace of its own, with the rights and the PodTemplate of deploy/."""
+def node(site: RealSite, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandInNode]:
+    """In a namespace of its own, with the permissions and the PodTemplate of deploy/."""
     name = f"jobs-{os.getpid()}"
     namespace = site.namespace(name)
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}

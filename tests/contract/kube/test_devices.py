@@ -13,15 +13,15 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.kube.client import connect
 from cinderbank.kube.objects import Key
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from tests.environment import devices as nodes
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext
 from tests.fakes.devices import FakeDevices
 from tests.fakes.faults import Faults
-from tests.rig import devices as nodes
-from tests.stage.cloud import until
-from tests.stage.required import required_rig
-from tests.stage.site import Stage
+from tests.fixtures.cloud import until
+from tests.fixtures.required import required_test_env
+from tests.fixtures.site import RealSites
 
 SECONDS = 240
 FINALIZER = "external-attacher/cinder-csi-openstack-org"
@@ -42,8 +42,8 @@ def fake():
 
 @pytest.fixture
 def real(monkeypatch):
-    rig, uid = required_rig(), str(uuid4())
-    site = Stage(rig).site("a")
+    test_env, uid = required_test_env(), str(uuid4())
+    site = RealSites(test_env).site("a")
     home = site.namespace(f"devices-{uid[:8]}")
     home.create()
     monkeypatch.setenv("KUBECONFIG", str(site.cluster.kubeconfig))
@@ -64,14 +64,14 @@ def real(monkeypatch):
 
     @contextmanager
     def by_finalizer(name):
-        """For a rig without the driver."""
+        """For a test environment without the driver."""
         home.run("patch", "pv", name, "--patch", json.dumps({"metadata": {"finalizers": [FINALIZER]}}))
         try:
             yield
         finally:
             home.run("patch", "pv", name, "--patch", json.dumps({"metadata": {"finalizers": None}}))
 
-    has_driver = all(rig.supervisor.is_running(each.name) for each in nodes.services(rig))
+    has_driver = all(test_env.supervisor.is_running(each.name) for each in nodes.services(test_env))
     devices = KubeDevices(context, Key("VolumeBackup", home.name, "db", uid), cloud, None)
     yield devices, by_attacher if has_driver else by_finalizer
     devices.delete()

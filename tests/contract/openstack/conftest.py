@@ -1,4 +1,4 @@
-"""The clouds that these tests run against: the fakes, and a project in a real cloud of the rig."""
+"""The clouds that these tests run against: the fakes, and a project in a real cloud of the test environment."""
 
 import os
 from collections.abc import Iterator
@@ -6,23 +6,23 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.openstack.site import FakeSite, RealSite, Site
+from tests.contract.openstack.site import CloudProject, FakeSite, RealSite
 
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def clouds_of_the_rig() -> Path:
-    """The rig's clouds.yaml; the test is skipped, with the way out, when no rig is up."""
+def clouds_of_the_test_env() -> Path:
+    """The test environment's clouds.yaml; the test is skipped, with the way out, when no test environment is up."""
     named = os.environ.get("OS_CLIENT_CONFIG_FILE")
     path = Path(named) if named else ROOT / ".rig" / "clouds.yaml"
     if not path.exists():
-        pytest.skip("no rig is up: python3 -m tests.rig up")
+        pytest.skip("no rig is up: python3 -m tests.environment up")
     return path
 
 
 @pytest.fixture(scope="session")
 def clouds_yaml() -> Path:
-    return clouds_of_the_rig()
+    return clouds_of_the_test_env()
 
 
 @pytest.fixture(scope="session")
@@ -40,7 +40,7 @@ def fake_site() -> FakeSite:
 
 
 @pytest.fixture(scope="session", params=["fake", "real"])
-def site(request: pytest.FixtureRequest) -> Site:
+def site(request: pytest.FixtureRequest) -> CloudProject:
     return request.getfixturevalue(f"{request.param}_site")
 
 

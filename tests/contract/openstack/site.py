@@ -19,12 +19,12 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
-from tests.stage.cloud import without_keep_alive
+from tests.fixtures.cloud import without_keep_alive
 
 GIVE_UP_SECONDS = 270.0
 
 
-class Site(Protocol):
+class CloudProject(Protocol):
     """One project with a Cinder and a Glance; `run` is in every name, so that nothing is left behind."""
 
     cinder: Cinder
@@ -58,7 +58,7 @@ class Site(Protocol):
         ...
 
 
-def volume_of(site: Site, image_id: ImageId) -> VolumeFacts:
+def volume_of(site: CloudProject, image_id: ImageId) -> VolumeFacts:
     """A volume of 1 GiB that begins to be made of an image."""
     return site.cinder.create_volume(
         image_id,
@@ -76,7 +76,7 @@ def connected(clouds_yaml: Path, cloud: str) -> Connection:
 
 
 class RealSite:
-    """A project of the rig. close() deletes whatever carries this run in its name, whoever made it."""
+    """A project of the test environment. close() deletes whatever carries this run in its name, whoever made it."""
 
     def __init__(self, clouds_yaml: Path, cloud: str, export: Path | None = None) -> None:
         """`export` is the folder of an nfs site's volumes."""

@@ -8,8 +8,9 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef
-from cinderbank.bank.maintenance.repair import DefectKind, Repair
-from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
+from cinderbank.bank.maintenance.defects import DefectKind
+from cinderbank.bank.maintenance.repair import Repair
+from tests.crash.bank.actors import Invariant, committed_backups, run_gc, write
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.backups import BACKUP as OLD
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on
@@ -48,7 +49,7 @@ def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None
     for key in ("bank.json", *ORDERS[order](source.objects)):
         if overwrites or key not in target.objects:
             target.put(key, source.objects[key])
-        # So that weeks pass over the whole of it, and a day between most.
+        # So that weeks pass during it, and a day between most.
         _collect(whole, target, 13)
     for (site, backup_id), content in whole.contents.items():
         assert whole.restore(site, backup_id, target) == content
@@ -71,8 +72,8 @@ def test_a_bank_that_is_brought_back_while_its_operators_work_loses_nothing(seed
 
 
 @pytest.mark.parametrize("overwrites", [False, True], ids=["keeps", "overwrites"])
-def test_another_attempt_that_is_sealed_while_a_bank_comes_back_frees_nothing(overwrites: bool) -> None:
-    """OLD was committed by its first attempt, and has lent to NEW. The second one has put its manifest into the emptied
+def test_another_attempt_that_is_committed_while_a_bank_comes_back_frees_nothing(overwrites: bool) -> None:
+    """OLD was committed by its first attempt, and is reused by NEW. The second one has put its manifest into the emptied
     bucket, and a repair finds nothing else that says what OLD is."""
     store = MemoryStore()
     bank_on(store).open()
@@ -85,13 +86,13 @@ def test_another_attempt_that_is_sealed_while_a_bank_comes_back_frees_nothing(ov
     late = [key for key in saved if NEW in key or "/seals/" in key or key == layout.second_copy(manifest)]
     store.objects = {key: body for key, body in saved.items() if key not in late} | {manifest: twin.objects[manifest]}
     store.modified = dict.fromkeys(store.objects, store.now)
-    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [DefectKind.SEAL]
-    assert collection(store, SITE).refusal is None
+    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [DefectKind.COMMIT_RECORD]
+    assert run_gc(store, SITE).refusal is None
     for key in (*late, manifest):
         if overwrites or key not in store.objects:
             store.put(key, saved[key])
     for _ in range(2):
         Invariant(store).check()
         store.now += 31 * DAY
-        assert collection(store, SITE).refusal is None
-    assert len(sealed_backups(store)) == 2
+        assert run_gc(store, SITE).refusal is None
+    assert len(committed_backups(store)) == 2

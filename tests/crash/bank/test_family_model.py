@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.model.director import Stage
+from tests.model.director import DirectedModel
 from tests.model.place import Violation
 from tests.model.protocol import PROTOCOL
 from tests.model.replicas import ReplicatedStore
 from tests.model.schedule import FamilySchedule, StaleFamilySchedule
 from tests.model.settling import SETTLING_DAYS
-from tests.model.store import Request, Store
+from tests.model.store import ModelStore, Request
 from tests.sweeps import sampled
 
 BLOCKS, BLOCK_SIZE = 10, 40
@@ -76,7 +76,7 @@ def base_of_a_running_clone_is_deleted(stage):
 
 def clone_is_replaced_during_the_comparison(stage):
     lose_link_and_delete(stage)
-    slow = stage.collection().until("GET", "any manifest")
+    slow = stage.gc().until("GET", "any manifest")
     stage.back_up(NEXT, CLONE)
     stage.delete(CLONE)
     stage.collect()
@@ -109,17 +109,17 @@ def discard_is_overtaken_by_a_deletion(stage):
     stage.back_up(CLONE, OLD)
     stage.back_up(NEXT)
     stage.delete(OLD)
-    stage.delete(NEXT)  # moves the roll to the other volume
-    stage.collect()  # removes the manifest, which would tell the discard that the session has lent chunks
+    stage.delete(NEXT)  # moves the deletion record to the other volume
+    stage.collect()  # removes the manifest, which would tell the discard that the session's chunks are reused
     stage.lose_links()
     slow.finish()
 
 
-def discarded_session_loses_its_tomb_and_is_repaired(stage):
+def discarded_session_loses_its_tombstone_and_is_repaired(stage):
     writer = stage.writer(OLD).until("PUT", "manifest")
     stage.discarding(OLD).until("DELETE", "intent")  # it is killed here
     writer.finish()
-    slow = stage.collection()
+    slow = stage.gc()
     while slow.next not in (None, Request("LIST", "chunk", OLD)):
         slow.step()
     stage.lose("tomb", OLD)
@@ -129,15 +129,15 @@ def discarded_session_loses_its_tomb_and_is_repaired(stage):
 
 
 DIRECTED = {
-    "discarded_session_has_no_manifest": (discarded_session_loses_its_tomb_and_is_repaired, Store),
-    "batch_puts_all_tombs_first": (backup_begins_during_a_batch, Store),
-    "bases_are_linked": (clone_is_not_copied_yet, Store),
-    "rolls_cover_the_family": (clone_is_not_copied_yet, Store),
-    "links_are_read_after_the_tombs": (clone_begins_during_a_deletion, Store),
-    "sweep_is_compared_with_the_site": (link_is_lost, Store),
-    "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, Store),
-    "comparison_lists_tombs_again": (clone_is_replaced_during_the_comparison, Store),
-    "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, Store),
+    "discarded_session_has_no_manifest": (discarded_session_loses_its_tombstone_and_is_repaired, ModelStore),
+    "batch_puts_all_tombstones_first": (backup_begins_during_a_batch, ModelStore),
+    "bases_are_linked": (clone_is_not_copied_yet, ModelStore),
+    "deletion_records_cover_the_family": (clone_is_not_copied_yet, ModelStore),
+    "links_are_read_after_the_tombstones": (clone_begins_during_a_deletion, ModelStore),
+    "sweep_is_compared_with_the_site": (link_is_lost, ModelStore),
+    "comparison_reads_pinned_bases": (base_of_a_running_clone_is_deleted, ModelStore),
+    "comparison_lists_tombstones_again": (clone_is_replaced_during_the_comparison, ModelStore),
+    "discard_asks_the_whole_site": (discard_is_overtaken_by_a_deletion, ModelStore),
     "comparison_reads_recent_deletions": (unlisted_backup_replaces_the_clone, ReplicatedStore),
     "comparison_follows_intents": (slow_backup_of_the_clone_has_an_unlisted_manifest, ReplicatedStore),
 }
@@ -150,7 +150,7 @@ def test_a_directed_schedule_loses_a_backup_without_its_rule(rule):
     def play(protocol):
         # The seed decides which chunks a backup reuses.
         for seed in range(5):
-            schedule(Stage(protocol, kind, has_families=True, seed=seed))
+            schedule(DirectedModel(protocol, kind, has_families=True, seed=seed))
 
     with pytest.raises(Violation):
         play(PROTOCOL.without(rule))

@@ -9,7 +9,7 @@
 | flatten.jsonl | the same for a restore that flattens its volume; only version 0.1.0 does that |
 | shortcut.jsonl | each state of a run that transport Auto sent through Glance instead of a device; only version 0.3.0 does that |
 | policies.jsonl | a VolumeBackupPolicy during and after a run, with its VolumeBackups |
-| cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the rig |
+| cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the test environment |
 
 A file that exists is never written again. The script uses the names of today's code, so it runs on the newest release only.
 """
@@ -29,7 +29,7 @@ CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 
 
 def main(release):
-    from tests.stage.releases import GOLDEN, unpack
+    from tests.fixtures.releases import GOLDEN, unpack
 
     folder = GOLDEN / release
     with tempfile.TemporaryDirectory() as temporary:
@@ -46,11 +46,11 @@ def main(release):
 
 
 def cluster(release, tree):
-    from tests.stage.installation import Installation
-    from tests.stage.required import required_rig
-    from tests.stage.site import Stage
+    from tests.fixtures.installation import Installation
+    from tests.fixtures.required import required_test_env
+    from tests.fixtures.site import RealSites
 
-    with Installation(Stage(required_rig()).site("a"), release) as old:
+    with Installation(RealSites(required_test_env()).site("a"), release) as old:
         old.complete_samples(tree)
         old.home.run("patch", "bank", "main", "--type=merge", "-p", '{"spec": {"catalog": {"interval": "5s"}}}')
         old.home.wait("bank", "main", lambda o: o["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=60)
@@ -105,7 +105,7 @@ def states(scenarios, writers):
     for name, (site, kind, spec) in scenarios.items():
         status, step = None, None
         while True:
-            result = site.tick()
+            result = site.reconcile()
             if site.stored.report is not None:
                 status = status_of(site, writers[kind], status)
             if name == "drill-that-differs":
@@ -120,10 +120,10 @@ def states(scenarios, writers):
 
 
 def status_of(site, write, before):
-    memory = site.stored.record.memory
-    if digest := getattr(memory, "manifest_digest", None):
-        memory = replace(memory, manifest_digest=f"sha256:{hashlib.sha256(digest.encode()).hexdigest()}")
-    return write(memory, site.stored.report, before, 1, site.clock.now()).dump()
+    state = site.stored.record.state
+    if digest := getattr(state, "manifest_digest", None):
+        state = replace(state, manifest_digest=f"sha256:{hashlib.sha256(digest.encode()).hexdigest()}")
+    return write(state, site.stored.report, before, 1, site.clock.now()).dump()
 
 
 def state_of(site, kind, spec, status):
@@ -141,7 +141,7 @@ def state_of(site, kind, spec, status):
 
 
 def policies():
-    from tests.unit.controllers.policy.test_reconciler import House
+    from tests.unit.controllers.policy.test_reconciler import PolicyOperator
     from tests.unit.policy.children import volume
 
     spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
@@ -149,13 +149,13 @@ def policies():
     def state(scenario):
         return {"scenario": scenario, "time": house.clock.now(), "objects": house.kube.objects}
 
-    house = House(**spec)
+    house = PolicyOperator(**spec)
     house.days(2)
     yield state("between-runs")
-    house = House(**spec)
-    house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one tick creates backups of
+    house = PolicyOperator(**spec)
+    house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one reconciliation creates backups of
     house.clock.advance(86400)
-    house.tick()
+    house.reconcile()
     yield state("during-a-run")
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.api.kinds import ALL_RESOURCES, RESOURCES
 from cinderbank.kube.summaries import summarize
-from tests.stage.releases import RELEASES, shared_cluster, stored, without_removed_fields
+from tests.fixtures.releases import RELEASES, shared_cluster, stored, without_removed_fields
 
 KINDS = {each.kind: each for each in ALL_RESOURCES}
 
@@ -51,7 +51,7 @@ def assert_are_read_whole(objects):
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_what_has_completed_needs_no_tick(release):
+def test_what_has_completed_needs_no_reconciliation(release):
     completed = [each for each in stored(release, "cluster") if each["status"].get("phase") == "Completed"]
     assert {each["kind"] for each in completed} == {"VolumeBackup", "VolumeRestore", "BankCheck"}
     assert all(summarize(each).finished for each in completed)

@@ -17,7 +17,7 @@ from cinderbank.cli import main
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
-from tests.stage.releases import RELEASES
+from tests.fixtures.releases import RELEASES
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_upgrade import Golden
@@ -119,7 +119,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
 
 
 @pytest.mark.parametrize("name", ["locks/claims", *(f"{each}/locks" for each in RELEASES[2:])])
-def test_the_claims_of_locks_are_read(name) -> None:
+def test_the_pvcs_of_locks_are_read(name) -> None:
     store = Golden(name).store
     assert [str(each.locked_until) for each in listing.list_oldest_first(store)] == [
         "None",

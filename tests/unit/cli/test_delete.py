@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cinderbank import lineage
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.ui import samples
 from tests.unit.cli.test_lock_listings import shop  # noqa: F401 - a fixture
 
@@ -18,7 +18,7 @@ def put_backup(shop, kind, volume, metadata=None):  # noqa: F811
         status = {"claim": "shop/data", "lineage": metadata}
         shop.put(samples.point(volume, 2), volume, status=status)
         return
-    backup = deep_merge(samples.made(volume, 2, claim="data"), {"status": {"source": {"metadata": metadata or {}}}})
+    backup = deep_merge(samples.made(volume, 2, pvc="data"), {"status": {"source": {"metadata": metadata or {}}}})
     if kind == "running":
         backup["status"] |= {"phase": "Transferring", "outcome": None, "conditions": []}
     shop.put(backup, volume)

@@ -11,7 +11,7 @@ from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.paths import object_path
-from cinderbank.mappings import deep_merge
+from cinderbank.text.mappings import deep_merge
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.ui import samples
 from tests.ui.samples import ago
@@ -24,7 +24,7 @@ def shown(moment):
     return moment.replace("T", " ")
 
 
-class Shop:
+class LockedBackups:
     def __init__(self, kube, capsys):
         self.kube, self._capsys = kube, capsys
 
@@ -59,7 +59,7 @@ def shop(bank_file, tmp_path, capsys, monkeypatch):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     with serving(kube := WatchedKube()) as kubeconfig:
         (tmp_path / "kubeconfig").write_text(json.dumps(kubeconfig))
-        found = Shop(kube, capsys)
+        found = LockedBackups(kube, capsys)
         found.bank()
         yield found
 

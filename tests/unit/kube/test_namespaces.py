@@ -1,4 +1,4 @@
-"""The whole operator, with its watches: a namespace that goes away, and objects whose ticks raise."""
+"""The whole operator, with its watches: a namespace that goes away, and objects whose reconciliations raise."""
 
 import json
 import threading
@@ -17,8 +17,8 @@ from cinderbank.kube.namespaces import GRACE_PERIOD
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
-from tests.stage.cloud import until
-from tests.stage.namespace import condition
+from tests.fixtures.cloud import until
+from tests.fixtures.namespace import condition
 from tests.unit.controllers.context.test_orphans import BACKUP
 
 GREEN = {
@@ -31,7 +31,7 @@ GREEN = {
 BANK = {"site": "a", "s3": {"endpoint": "http://127.0.0.1:1", "bucket": "bank", "credentialsSecretRef": {"name": "s3"}}}
 
 
-class Cluster(WatchedKube):
+class KubeWithNamespaces(WatchedKube):
     def add(self, namespace, name, kind=VOLUME_BACKUP, spec=BACKUP["spec"], **more):
         body = {"kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec, **more}
         with self.changed:
@@ -46,7 +46,7 @@ class Cluster(WatchedKube):
 
 @pytest.fixture
 def kube():
-    return Cluster()
+    return KubeWithNamespaces()
 
 
 @pytest.fixture

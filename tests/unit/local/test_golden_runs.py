@@ -13,8 +13,8 @@ from cinderbank.local.records import FileRecords
 from tests.fakes.backups import SITE, VOLUME
 from tests.fakes.restoring_cloud import RestoringCloud
 from tests.fakes.s3_server import serving
+from tests.fixtures.releases import RELEASES
 from tests.golden.make_runs import WORDS, run_folder, start
-from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[3]
 
@@ -58,7 +58,7 @@ def test_the_same_command_finds_its_record_with_all_intents(runs, verb):
     raw = json.loads((runs / verb / "run.json").read_text())
     run = FileRecords(runs / verb, raw)
     assert run.serves(raw["asked"])
-    assert len(run.memory.intents) == len(raw["status"]["intents"])
+    assert len(run.state.intents) == len(raw["status"]["intents"])
 
 
 @pytest.mark.usefixtures("preloaded")

@@ -12,7 +12,7 @@ from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.local.records import FileRecords, Raw, RunFolder
 from cinderbank.runs.intents import LOST
 from cinderbank.runs.state import Phase, RunOutcome, RunReport, StepIntent
-from tests.stage.site import backup, restore
+from tests.fixtures.site import backup, restore
 
 NOW = datetime(2026, 12, 25, tzinfo=UTC)
 
@@ -33,7 +33,7 @@ def folder(tmp_path: Path) -> Iterator[RunFolder]:
 
 def end(run: FileRecords, phase: Phase, *intents: StepIntent) -> None:
     run.remember(
-        replace(run.memory, outcome=RunOutcome(phase, "Why", "", NOW, True), intents=intents), RunReport(phase, ())
+        replace(run.state, outcome=RunOutcome(phase, "Why", "", NOW, True), intents=intents), RunReport(phase, ())
     )
 
 

@@ -12,15 +12,15 @@ from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.policy.drills import drilled_condition
 from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
-from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, PolicyOperator
 from tests.unit.policy.children import child, volume, volume_id
-from tests.unit.policy.failing_runs import later, nights, running
+from tests.unit.policy.failing_runs import later, run_daily, running
 
 
 @pytest.fixture
 def house():
-    found = House(rpo="26h")
-    nights(found, 1)
+    found = PolicyOperator(rpo="26h")
+    run_daily(found, 1)
     assert found.condition("RPOMet")[0] == found.condition("Ready")[0] == "True"
     return found
 
@@ -37,7 +37,7 @@ def test_a_status_of_another_release_stops_nothing(house, old):
     assert len(running(house)) == 3
 
 
-def test_an_unexpected_error_is_shown_until_a_tick_succeeds(house):
+def test_an_unexpected_error_is_shown_until_a_reconciliation_succeeds(house):
     house.clouds.error = KeyError("s3cret")
     for hours, met in ((1, "Unknown"), (26, "False")):
         with pytest.raises(KeyError):
@@ -68,7 +68,7 @@ def test_a_stalled_backup_stalls_its_policy(house):
 
 
 def test_a_backup_that_says_that_it_is_gone_does_not_count():
-    house = House(rpo="26h", trigger="now")
+    house = PolicyOperator(rpo="26h", trigger="now")
     house.settle()
     house.end(conditions=[{"type": "Banked", "status": "False"}])
     house.settle()
@@ -92,7 +92,7 @@ def test_a_policy_is_not_ready_while_its_bank_cannot_be_read(house, error, met):
 
 
 def test_plain_backups_count_only_while_the_bank_reads_them():
-    house, store, backup_id = House(rpo="26h", trigger="now"), MemoryStore(), f"01JD{1:022}"
+    house, store, backup_id = PolicyOperator(rpo="26h", trigger="now"), MemoryStore(), f"01JD{1:022}"
     bank_on(store, "a").open()
     back_up(store, b"x" * 4096, backup_id=backup_id, site="a")
     house.settle()
@@ -103,17 +103,17 @@ def test_plain_backups_count_only_while_the_bank_reads_them():
         metadata = {"namespace": "team", "name": "main", "uid": "u", "generation": generation}
         woken = house.inventory.see({"kind": "BackupBank", "metadata": metadata}).wakes
         assert "nightly" in [each.name for each in woken]
-        house.tick()
+        house.reconcile()
         told.append(house.condition("RPOMet"))
     assert [status for status, _ in told] == ["True", "False", "True"] and told[1][1] == "BankPlainBackup"
 
 
 def test_many_backups_are_confirmed_in_parts_and_once():
-    house = House(rpo="26h")
+    house = PolicyOperator(rpo="26h")
     house.clouds.found = [volume(n) for n in range(MAX_BANK_LOOKUPS + 5)]
     for number in range(MAX_BANK_LOOKUPS + 5):
         house.put_child(number, house.clock.now(), "G")
-    house.tick()
+    house.reconcile()
     assert house.condition("RPOMet") == ("Unknown", "NotConfirmed")
     later(house, 400)
     assert (house.condition("RPOMet")[0], len(house.asked)) == ("True", MAX_BANK_LOOKUPS + 5)

@@ -6,7 +6,7 @@ from cinderbank import lineage
 from cinderbank.client.volumes.objects import to_cached_object
 from cinderbank.kube.summaries import summarize
 from cinderbank.ui.lists import Lists, build_lists
-from tests.stage.namespace import Object
+from tests.fixtures.namespace import Object
 from tests.ui.samples import (
     MAIN,
     NOW,
@@ -151,7 +151,7 @@ def test_it_says_what_it_cannot_list() -> None:
     assert "the 9 oldest backups" in found.notes[0]
 
 
-def test_a_volume_is_found_by_its_claim():
+def test_a_volume_is_found_by_its_pvc():
     made, mirrored = backup("pvc-1", 2), point("pvc-2", 2)
     made["status"]["source"]["metadata"] = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data-0"}
     mirrored["status"]["claim"] = "shop/data-1"

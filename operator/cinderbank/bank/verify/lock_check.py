@@ -13,7 +13,7 @@ from cinderbank.bank.format.index import ObjectSet
 from cinderbank.bank.format.records import DeclaredLock
 from cinderbank.bank.history.point_in_time import VersionView
 from cinderbank.bank.layout import AttemptRef, CommitKey
-from cinderbank.bank.maintenance.repair import Defect, DefectKind
+from cinderbank.bank.maintenance.defects import Defect, DefectKind
 from cinderbank.bank.object_lock.locks import PARALLEL_LOCK_REQUESTS, index_parts
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, run_parallel
@@ -25,7 +25,7 @@ from cinderbank.bank.store.versions import (
     versions_of_key,
 )
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
-from cinderbank.time_format import format_time
+from cinderbank.text.time_format import format_time
 
 MIN_CHECKED_CHUNKS = 1000
 """This many chunks of each volume and generation are checked regardless of the sample."""

@@ -8,7 +8,6 @@ from dataclasses import asdict, replace
 from datetime import timedelta
 from functools import cached_property
 
-from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeBackup, raw_json, view_as
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.cli import kube_context
@@ -36,7 +35,8 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
-from cinderbank.mappings import value_at
+from cinderbank.text import kube_yaml
+from cinderbank.text.mappings import value_at
 
 FIRST_STATUS_TIMEOUT_SECONDS = 900
 """Without --timeout, how long a command waits for the operator to write any status."""
@@ -115,7 +115,7 @@ class OperatorBackend:
                 volumes = [each for each in volumes if each.id in own]
             return ProjectVolumes(describe_connection(connection), volumes)
 
-    def missing_claims(self, names: Sequence[str]) -> list[str]:
+    def missing_pvcs(self, names: Sequence[str]) -> list[str]:
         with suppress(Forbidden):  # a backup does not need permission to read PVCs
             return [each for each in names if self.cluster.api.get(pvc_path(self.namespace, each)) is None]
         return []
@@ -194,7 +194,7 @@ class OperatorBackend:
             refusal = cancel_refusal(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
-            elif refusal is CancelRefusal.SWAPPING:
+            elif refusal is CancelRefusal.ROLLING_BACK:
                 undo = suggest(self._arguments, "rollback", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} reverts it.")
                 code = FAILED

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.repair import Defect
+from cinderbank.bank.maintenance.defects import Defect
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.cli.bank.arguments import (
@@ -35,8 +35,8 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId
 from cinderbank.ports.jobs import CheckProgress
-from cinderbank.process import keep_freed_memory
-from cinderbank.size_format import format_binary_size
+from cinderbank.system.process import keep_freed_memory
+from cinderbank.text.size_format import format_binary_size
 
 if TYPE_CHECKING:
     from cinderbank.cli.bank.all_banks import AllResults

@@ -36,8 +36,8 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.process import keep_freed_memory
-from cinderbank.size_format import format_binary_size
+from cinderbank.system.process import keep_freed_memory
+from cinderbank.text.size_format import format_binary_size
 
 MAX_REPORTED_RANGES = 1000
 MAX_PROBLEMS = 20
@@ -132,7 +132,7 @@ def _export(bank: StoredBank, destination: Destination, arguments: ExportOptions
         bank.reporting(backup) as reader,
     ):
         export = Export(
-            reader.geometry, iter_pieces(reader), sink, arguments.workers or reader.flight(DEFAULT_WORKERS + 2)
+            reader.geometry, iter_pieces(reader), sink, arguments.workers or reader.pool(DEFAULT_WORKERS + 2)
         )
         export.write_all(lambda done: bar.show_bytes(done, description.size_bytes))
         sink.keep()

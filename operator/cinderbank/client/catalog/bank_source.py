@@ -17,7 +17,7 @@ from cinderbank.client.dry_runs import RestoreCheck, run_of_named_backup
 from cinderbank.errors import Permanent
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure
 from cinderbank.kube.objects import Raw
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 MAX_SERVER_MANIFESTS = 10_000
 _MAX_SEARCHES = 10
@@ -107,7 +107,7 @@ class BankSource:
 
 def is_of_namespace(backup: Backup, namespace: str) -> bool:
     """Return False if the backup names a PVC of another namespace. A team can write any tags into its backups."""
-    return backup.last_claim is None or backup.last_claim[0] == namespace
+    return backup.last_pvc is None or backup.last_pvc[0] == namespace
 
 
 @dataclass(kw_only=True)

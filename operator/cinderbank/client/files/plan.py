@@ -24,9 +24,9 @@ from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import jobs_path, pods_path, pvc_path
-from cinderbank.mappings import deep_merge
 from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.runs.state import required
+from cinderbank.text.mappings import deep_merge
 
 ROOT = User(0, 0)
 UNKNOWN_USER = User(65532, 65532)
@@ -139,7 +139,7 @@ def _backed_up_pvc(cluster: Cluster, request: UserRestoreRequest, bank_name: str
     if request.pvc:
         return request.pvc[0].rpartition("/")[2]
     listed = (each for each in list_in_cluster(cluster, bank_name) if each.backup_id == backup.backup_id)
-    pvc = next(listed, backup).claim
+    pvc = next(listed, backup).pvc
     return pvc[1] if pvc else ""
 
 

@@ -14,9 +14,9 @@ from cinderbank.client.restore.planner import check_named
 from cinderbank.controllers.context.namespace_quota import UnchargedVolume, read_storage_limits, require_within_limits
 from cinderbank.errors import InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB
-from cinderbank.mappings import value_at
 from cinderbank.restore.placement import PlacementRequest, choose_placement
 from cinderbank.runs.quota import Allocation, QuotaNeed
+from cinderbank.text.mappings import value_at
 
 COLUMNS = "namespace claim action sizeBytes type zone from sourceBackupAt targetBackupAt"
 _REASONS_OF_THE_BACKUP = ("BackupDamaged", "BackupNotFound", "DataCorrupt")
@@ -37,7 +37,7 @@ def _check_resource_quota(plan: NamespacePlan) -> None:
     if not plan.quota_needs or "clusterBank" not in target.bank.credentials:
         return
     bound = {target.cinder_id(target.volume_name(each)) for each in target.pvcs}
-    retained = {each.swap.old_volume_id for each in target.history.by_name.values() if each.is_completed} - bound
+    retained = {each.rollback.old_volume_id for each in target.history.by_name.values() if each.is_completed} - bound
     volumes = [
         UnchargedVolume(it.size_gib, it.volume_type) for it in target.project.volumes.values() if it.id in retained
     ]

@@ -6,7 +6,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 
 def workloads_using(cluster: Cluster, pvcs: Collection[str]) -> list[str]:

@@ -15,7 +15,7 @@ from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import persistent_volume_path
 from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, quantity_bytes
-from cinderbank.mappings import value_at
+from cinderbank.text.mappings import value_at
 
 _DELETE_POLICY = json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
 
@@ -124,7 +124,7 @@ def _from_restores(restores: Iterable[Raw]) -> Iterator[Retained]:
             if restore.is_given_up:
                 continue
             retained.pop(history.new_volume(restore), None)  # an undo takes its volume back
-            if restore.is_completed and (name := restore.swap.old_volume):
-                volume_id = restore.swap.old_volume_id
-                retained[name] = Retained(namespace, restore.claim, name, volume_id, is_confirmed=False)
+            if restore.is_completed and (name := restore.rollback.old_volume):
+                volume_id = restore.rollback.old_volume_id
+                retained[name] = Retained(namespace, restore.pvc, name, volume_id, is_confirmed=False)
         yield from retained.values()

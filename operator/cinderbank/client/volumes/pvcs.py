@@ -11,9 +11,9 @@ from cinderbank.client.volumes.summaries import VolumeSummary
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, Name, Raw
 from cinderbank.kube.pvc.client import quantity_bytes
-from cinderbank.mappings import value_at
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.pvc.temporary import is_temporary_pvc
+from cinderbank.text.mappings import value_at
 
 _PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 
@@ -129,8 +129,8 @@ def _recorded_volumes(by_kind: ByKind, summaries: Mapping[Name, VolumeSummary]) 
             yield name, volume_id
     for item in by_kind[VOLUME_RESTORE]:
         status = VolumeRestore(item.raw).status
-        if status.claim and status.created_volume_id:
-            yield status.claim.persistent_volume, status.created_volume_id
+        if status.pvc and status.created_volume_id:
+            yield status.pvc.persistent_volume, status.created_volume_id
     for item in by_kind[VOLUME_BACKUP]:
         if item.persistent_volume and item.volume_id:
             yield item.persistent_volume, item.volume_id

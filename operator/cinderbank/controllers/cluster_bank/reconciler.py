@@ -19,7 +19,6 @@ from cinderbank.api.cluster_backup_bank import (
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.catalog.selector import DIVERGED
-from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.first_owners import record_unserved_owners
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
@@ -45,6 +44,7 @@ from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
+from cinderbank.system.cache import TtlCache
 
 log = logging.getLogger(__name__)
 
@@ -285,7 +285,9 @@ class ClusterBankReconciler:
                 problems.append(_problem(namespace, error.reason, error.message))
         for bank in banks:
             if divergence := BackupBank(bank.raw).status.divergence:
-                problems.append(_problem(bank.metadata.namespace, DIVERGED, summarize_divergence(divergence, most=1)))
+                problems.append(
+                    _problem(bank.metadata.namespace, DIVERGED, summarize_divergence(divergence, maximum=1))
+                )
         # These come last, because the default policy makes up for them, and the list may be cut.
         for namespace, state in sorted(namespaces.items()):
             on_time = AnyKind(state.policies.get(name)).condition(TEAM_POLICIES_ON_TIME)
@@ -369,7 +371,7 @@ class ClusterBankReconciler:
             except CinderbankError as error:
                 waits.append(error.message)
         if waits:
-            raise Unavailable(format_names(waits, ". ", most=3), reason="CleaningUp")
+            raise Unavailable(format_names(waits, ". ", maximum=3), reason="CleaningUp")
         remove_finalizer(self._context.api, raw)
 
     def _check_cloud(self, spec: ClusterBackupBankSpec) -> CinderbankError | None:
@@ -445,4 +447,4 @@ def _headline(status: ClusterBackupBankStatus, problems: Sequence[NamespaceProbl
     headline = f"the object store and the cloud work; namespaces with a bank: {status.namespaces}"
     if not problems:
         return headline
-    return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), most=5)}"
+    return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), maximum=5)}"

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from cinderbank.cache import Cache
 from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
 from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
@@ -17,7 +16,8 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
 from cinderbank.openstack.session import Connection, LoginLimiter, connect, describe_connection, parse_cloud
 from cinderbank.openstack.volume_groups import OpenStackGroups
-from cinderbank.text_files import decode_pem
+from cinderbank.system.cache import Cache
+from cinderbank.text.text_files import decode_pem
 
 CLOUDS_YAML = "clouds.yaml"
 CACERT = "cacert"
@@ -40,7 +40,7 @@ class CloudClients:
     origin: str
     """A cache key of all settings that select the cloud and the project, and how the certificate is checked. Only
     Secrets that agree in all of them share listings, so that none can read or forge those of another project."""
-    whereabouts: str = ""
+    location: str = ""
     """Cloud, project and region, formatted for messages."""
 
     @property
@@ -111,7 +111,7 @@ class CloudCache:
             connection, cinder, glance, OpenStackKeyManager(connection),
             cloud_name, secret, entry.auth_url,
             f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
-            has_endpoint_overrides=entry.overrides_trusted_service, origin=origin, whereabouts=describe_connection(connection),
+            has_endpoint_overrides=entry.overrides_trusted_service, origin=origin, location=describe_connection(connection),
         )  # fmt: skip
 
 

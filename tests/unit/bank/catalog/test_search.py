@@ -29,7 +29,7 @@ OTHER = VolumeId("21111111-2222-4333-8444-555555555555")
 BY_ID = BackupSelector(volume_id=VOLUME)
 BY_NAME = BackupSelector(volume_name="db")
 LATER = NOW + timedelta(days=30)
-"""When it is asked: no backup here claims to be of the future."""
+"""When it is asked: no backup here is dated in the future."""
 
 
 def minute(number: int) -> datetime:
@@ -42,7 +42,7 @@ def backup_id(number: int) -> BackupId:
 
 
 def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = "site-a", **about: Any) -> BackupId:
-    """A sealed backup without any chunk; its snapshot was taken as soon as it was begun."""
+    """A committed backup without any chunk; its snapshot was taken as soon as it was begun."""
     found = backup_id(number)
     description = replace(describe(bytes(CHUNK), 0, found), volume_id=volume, site=site, snapshot_at=minute(number))
     manifest = Manifest(
@@ -54,8 +54,8 @@ def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = 
     )
     body = manifests.dump(manifest)
     store.put(layout.manifest(site, found, volume), body)
-    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
-    store.put(layout.commit_record(site, found, volume), seal.dump())
+    commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.put(layout.commit_record(site, found, volume), commit_record.dump())
     return found
 
 
@@ -214,8 +214,8 @@ def test_a_manifest_that_no_honest_writer_makes_is_not_read(store: MemoryStore) 
     key = layout.manifest("site-a", backup_id(5), VOLUME)
     body = store.objects[key] + b" " * state.MAX_CATALOG_MANIFEST_BYTES
     store.objects[key] = body
-    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
-    store.objects[layout.commit_record("site-a", backup_id(5), VOLUME)] = seal.dump()
+    commit_record = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.objects[layout.commit_record("site-a", backup_id(5), VOLUME)] = commit_record.dump()
     assert chosen(store, BY_ID).backup_id == backup_id(3)
 
 
@@ -275,9 +275,7 @@ def _hostile() -> Iterator[tuple[str, bytes]]:
 
 @pytest.mark.parametrize("body", [b for _, b in _hostile()], ids=[name for name, _ in _hostile()])
 @pytest.mark.parametrize("selector", [BY_ID, BY_NAME])
-def test_hostile_manifests_are_passed_over_and_counted(
-    store: MemoryStore, selector: BackupSelector, body: bytes
-) -> None:
+def test_hostile_manifests_are_skipped_and_counted(store: MemoryStore, selector: BackupSelector, body: bytes) -> None:
     add(store, 7)
     store.objects[layout.manifest("site-a", backup_id(7), VOLUME)] = body
     found = chosen(store, selector)
@@ -286,7 +284,7 @@ def test_hostile_manifests_are_passed_over_and_counted(
     assert len(found.message) < 1500
 
 
-def test_a_manifest_that_was_changed_after_its_seal_is_none(store: MemoryStore) -> None:
+def test_a_manifest_that_was_changed_after_its_commit_record_is_none(store: MemoryStore) -> None:
     key = layout.manifest("site-a", backup_id(5), VOLUME)
     store.objects[key] = store.objects[key].replace(b'"nightly"', b'"weekly!"')
     assert chosen(store, BY_ID).backup_id == backup_id(3)
@@ -362,7 +360,7 @@ def test_so_many_are_verified_and_no_more(store: MemoryStore, monkeypatch: pytes
 
 
 def bank_of_10000() -> MemoryStore:
-    """100 volumes with 100 backups each, in turns; the newest is of volume 99."""
+    """100 volumes with 100 backups each, interleaved; the newest is of volume 99."""
     store = MemoryStore()
     bank_on(store).open()
     store.requests.clear()
@@ -393,8 +391,8 @@ def test_what_it_costs_in_a_bank_of_10000(selector: BackupSelector, manifests_re
     read = [key for verb, key in big.requests if verb == "GET" and key.endswith("/manifest")]
     assert len(read) <= manifests_read
     others = [key for verb, key in big.requests if verb == "GET" and not key.endswith("/manifest")]
-    assert len(others) <= 3, others  # both copies of bank.json and the seal of the one that was chosen
-    # Sites, reports, intents twice; and seals in both copies and tombs: of a first look, and of each range.
+    assert len(others) <= 3, others  # both copies of bank.json and the commit record of the one that was chosen
+    # Sites, reports, intents twice; and commit records in both copies and tombstones: of a first look, and of each range.
     assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + volume_listing.PARALLEL_RANGES)
 
 

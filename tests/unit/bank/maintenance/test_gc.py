@@ -21,7 +21,7 @@ from tests.fakes.backups import (
     VOLUME,
     back_up,
     bank_on,
-    reseal,
+    recommit,
     sample,
     write_chunks,
 )
@@ -38,7 +38,7 @@ def run(store: MemoryStore, rules: GcRules = ALL) -> GcReport:
 
 
 def deleted_backup() -> MemoryStore:
-    """OTHER_BACKUP stays; BACKUP has a tomb, and nothing of it was freed yet. Both are a month old."""
+    """OTHER_BACKUP stays; BACKUP has a tombstone, and nothing of it was freed yet. Both are a month old."""
     store = MemoryStore()
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
@@ -47,8 +47,8 @@ def deleted_backup() -> MemoryStore:
     return store
 
 
-def deleted_lender() -> MemoryStore:
-    """The same, but OTHER_BACKUP has borrowed the first chunk of BACKUP."""
+def deleted_provider() -> MemoryStore:
+    """The same, but OTHER_BACKUP has reused the first chunk of BACKUP."""
     store = MemoryStore()
     write(store, SITE, BACKUP, sample("trt"))
     write(store, SITE, OTHER_BACKUP, sample("tss"), (BaseRef(SITE, BACKUP, VOLUME),))
@@ -58,7 +58,7 @@ def deleted_lender() -> MemoryStore:
 
 
 def of(store: MemoryStore, backup_id: str) -> set[str]:
-    """All of a session but its roll, which stays while it is of use."""
+    """All of a session but its deletion record, which stays while it is of use."""
     return {key for key in store.objects if backup_id in key and "/rolls/" not in key}
 
 
@@ -103,14 +103,14 @@ DECISIVE = (layout.manifest(SITE, OTHER_BACKUP, VOLUME), layout.index_part(SITE,
 @pytest.mark.parametrize("key", DECISIVE)
 @pytest.mark.parametrize("damage", [b"{}", b"not json", b""])
 def test_what_can_not_be_read_keeps_its_volume(key: str, damage: bytes) -> None:
-    store = deleted_lender()
+    store = deleted_provider()
     store.spoil(key, damage)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
 
 @pytest.mark.parametrize("key", DECISIVE)
 def test_what_is_lost_keeps_its_volume(key: str) -> None:
-    store = deleted_lender()
+    store = deleted_provider()
     store.lose(key)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
@@ -134,7 +134,7 @@ def test_what_lost_one_copy_decides_as_before(key: str, place: Callable[[str], s
 
 def test_a_newer_format_is_told_as_one() -> None:
     store = deleted_backup()
-    reseal(store, b'"required":[]', b'"required":["packs"]', OTHER_BACKUP)
+    recommit(store, b'"required":[]', b'"required":["packs"]', OTHER_BACKUP)
     before = of(store, BACKUP)
     refusal = run(store).refusal
     assert refusal is not None
@@ -152,7 +152,7 @@ def test_a_pin_that_can_not_be_read_may_be_of_any_backup() -> None:
 
 
 def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
-    """The roll of the deletion waits for a session that never became a backup."""
+    """The deletion record of the deletion waits for a session that never became a backup."""
     store = MemoryStore()
     bank = back_up(store, CONTENT)
     bank.open_session(SITE, OTHER_BACKUP, VOLUME)
@@ -163,7 +163,7 @@ def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
     assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
-def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_waits() -> None:
+def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_deletion_record_waits() -> None:
     volume = Volume(CONTENT)
     for number in (0, 1):
         volume.back_up(number)
@@ -249,9 +249,9 @@ def test_a_dead_session_with_a_whole_manifest_is_kept_and_told() -> None:
     for _ in range(3):
         store.now += timedelta(days=31)
         report = run(store)
-        assert (report.unsealed_backups, report.broken_sessions, report.freed_objects) == (1, 0, 0)
+        assert (report.uncommitted_backups, report.broken_sessions, report.freed_objects) == (1, 0, 0)
     assert of(store, BACKUP) == before
-    bank.seal(SITE, BACKUP, VOLUME)
+    bank.commit(SITE, BACKUP, VOLUME)
     assert bank.find(BACKUP) is not None
 
 
@@ -289,7 +289,7 @@ def base_ref():  # type: ignore[no-untyped-def]
 
 
 def test_a_pinned_backup_without_any_chunk_goes_when_its_reader_has_ended() -> None:
-    """The deletion of another one had taken the roll away that frees it."""
+    """The deletion of another one had taken the deletion record away that frees it."""
     store = MemoryStore()
     bank, reader = back_up(store, sample("zz")), bank_on(store, "site-b")
     back_up(store, sample("zz"), backup_id=OTHER_BACKUP)
@@ -301,20 +301,20 @@ def test_a_pinned_backup_without_any_chunk_goes_when_its_reader_has_ended() -> N
     assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
-def test_a_tomb_is_kept_for_thirty_days_after_the_last_of_the_data() -> None:
+def test_a_tombstone_is_kept_for_thirty_days_after_the_last_of_the_data() -> None:
     store = deleted_backup()
     store.now += timedelta(days=40)
     run(store)
-    tomb = layout.tombstone(SITE, BACKUP)
-    assert store.modified[tomb] == store.now
+    tombstone = layout.tombstone(SITE, BACKUP)
+    assert store.modified[tombstone] == store.now
     store.now += timedelta(days=29)
-    assert run(store).removed_tombs == 0
+    assert run(store).removed_tombstones == 0
     store.now += timedelta(days=2)
-    assert run(store).removed_tombs == 1
+    assert run(store).removed_tombstones == 1
     assert of(store, BACKUP) == set()
 
 
-def test_leftovers_of_earlier_attempts_go_a_month_after_the_seal() -> None:
+def test_leftovers_of_earlier_attempts_go_a_month_after_the_commit_record() -> None:
     store = MemoryStore()
     back_up(store, CONTENT)
     kept = of(store, BACKUP)

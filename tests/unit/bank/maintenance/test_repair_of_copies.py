@@ -5,7 +5,8 @@ from itertools import product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.repair import Repair, repair_copies
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.maintenance.second_copies import repair_copies
 from tests.crash.bank.whole_bank import DISK, PARIS, WholeBank, copy_of, make, numbered
 from tests.fakes.backups import rotate_kek
 from tests.sweeps import sampled
@@ -21,7 +22,7 @@ def pairs(store):
     ("harm", "encrypted", "which"),
     sampled(product(("lost", "short", "archived"), (True, False), (0, 1)), 4, unpack=True),
 )
-def test_a_collection_restores_one_copy_of_every_small_object(encrypted, harm, which):
+def test_a_gc_restores_one_copy_of_every_small_object(encrypted, harm, which):
     whole = make(encrypted=encrypted)
     if encrypted:
         rotate_kek(whole.bank(PARIS).keys, whole.keks[0].id, KEK)

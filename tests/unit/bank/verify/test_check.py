@@ -12,13 +12,13 @@ from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, SelectionFailure
 from cinderbank.ports.jobs import CheckProgress
-from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, reseal, sample
+from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, recommit, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 
@@ -103,7 +103,7 @@ def test_a_cut_chunk_is_found_without_reading_all(store: MemoryStore, cut: int) 
 
 
 @pytest.mark.parametrize("level", list(Level))
-def test_manifest_seal_and_index_are_looked_at_on_every_level(level: Level) -> None:
+def test_manifest_commit_record_and_index_are_looked_at_on_every_level(level: Level) -> None:
     keys = [layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)]
     keys.append(layout.index_part(SITE, BACKUP, VOLUME, 1, 0))
     for key in keys:
@@ -127,14 +127,14 @@ def test_a_lost_index_part_loses_what_it_tells_of(store: MemoryStore) -> None:
 
 
 def test_what_a_newer_writer_made_is_not_called_damaged(store: MemoryStore) -> None:
-    reseal(store, b'"required":[]', b'"required":["warp"]')
+    recommit(store, b'"required":[]', b'"required":["warp"]')
     found = check(store)
     assert found[BACKUP].outcome is CheckOutcome.UNCHECKED
     assert "warp" in found[BACKUP].problem
     assert reports(store) == []
 
 
-def test_damage_is_reported_in_the_bank_and_known_to_who_lends(store: MemoryStore) -> None:
+def test_damage_is_reported_in_the_bank_and_known_to_later_backups(store: MemoryStore) -> None:
     store.flip(chunk(2), 400)
     check(store)
     assert len(reports(store)) == 1
@@ -196,19 +196,19 @@ def test_a_check_that_could_not_read_a_manifest_forgets_nothing(store: MemorySto
 
 @pytest.mark.parametrize("which", ["first", "second"])
 def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemoryStore, which: str) -> None:
-    """Otherwise the next incremental borrows a chunk that is known to be bad, and cannot be restored."""
+    """Otherwise the next incremental reuses a chunk that is known to be bad, and cannot be restored."""
     store.flip(chunk(2), 400)
     check(store)
     [report] = reports(store)
     lost = report if which == "first" else layout.second_copy(report)
     body = store.objects.pop(lost)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
-    assert repair.repair_copies(store) == 1
+    assert second_copies.repair_copies(store) == 1
     assert store.objects[lost] == body
 
 
 def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> None:
-    """While it is there nothing is borrowed; what it told must be known again before it goes."""
+    """While it is there nothing is reused; what it told must be known again before it goes."""
     store.flip(chunk(2), 400)
     check(store)
     [damaged] = reports(store)
@@ -222,7 +222,7 @@ def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> 
 
 @pytest.mark.parametrize("lost", ["seal", "tomb"])
 def test_a_note_stays_while_anything_may_need_the_chunk(store: MemoryStore, lost: str) -> None:
-    """A lost seal is no deletion; and a deleted backup's chunk may still be lent as long as it is there."""
+    """A lost commit record is no deletion; and a deleted backup's chunk may still be reused as long as it is there."""
     store.flip(chunk(2), 400)
     check(store)
     if lost == "seal":
@@ -362,7 +362,7 @@ def test_what_to_check_can_be_chosen(store: MemoryStore) -> None:
 
 
 class Meeting(MemoryStore):
-    """Returns the seal of a backup only when those of all others are asked for at the same moment."""
+    """Returns the commit record of a backup only when those of all others are asked for at the same moment."""
 
     def __init__(self, backups: int) -> None:
         super().__init__()

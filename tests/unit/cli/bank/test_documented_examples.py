@@ -15,7 +15,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from cinderbank.cli import exit_codes
 from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
 from tests.fakes.s3_server import S3Server
@@ -45,7 +45,7 @@ def example_bank(s3: S3Server) -> Volume:
 def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     volume = example_bank(s3)
     text, told = PAGE.read_text(), []
-    repair.repair_copies(s3.store)
+    second_copies.repair_copies(s3.store)
 
     def answer(found: re.Match[str]) -> str:
         if "--level full" in found["command"]:
@@ -81,13 +81,13 @@ def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.
     assert answered == PAGE.read_text()
 
 
-def test_the_table_of_exit_codes_is_whole() -> None:
+def test_the_table_of_exit_codes_is_complete() -> None:
     codes = {value for name, value in vars(exit_codes).items() if name.isupper() and isinstance(value, int)}
     text = (REFERENCE / "exit-codes.md").read_text()
     assert {int(row) for row in re.findall(r"^\| (\d+) \|", text, re.M)} == codes
 
 
-def test_the_table_of_fields_is_whole() -> None:
+def test_the_table_of_fields_is_complete() -> None:
     from cinderbank.cli.bank_config.file import BankFile
 
     text = (REFERENCE / "bank-configuration.md").read_text().partition("## Selecting a bank")[0]

@@ -13,14 +13,14 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import second_copies
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
 from tests.sweeps import sampled
 
 COMMAND = re.compile(r"`?cinderbank (bank (?:repair --run|delete [^`;,]*--yes))`?")
-SEAL = layout.commit_record(SITE, BACKUPS[1], VOLUME)
+COMMIT_RECORD = layout.commit_record(SITE, BACKUPS[1], VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUPS[1], VOLUME)
 INDEX = layout.index_part(SITE, BACKUPS[1], VOLUME, 1, 0)
 
@@ -42,7 +42,7 @@ def bank(s3: S3Server, tmp_path: Path) -> S3Server:
     store.objects[layout.commit_record(SITE, BACKUP, VOLUME)] = VOID_RECORD.dump()
     store.modified[layout.commit_record(SITE, BACKUP, VOLUME)] = store.now
     store.put(layout.chunk(SITE, BACKUP, 1, 0), b"?" * 100)
-    repair.repair_copies(store)
+    second_copies.repair_copies(store)
     store.now = datetime.now(UTC)
     return s3
 
@@ -79,7 +79,7 @@ def spoil_once(prefix: str) -> Harm:
     return harm
 
 
-def lose_rolls(bank: S3Server) -> None:
+def lose_deletion_records(bank: S3Server) -> None:
     for key in [key for key in bank.store.objects if "/rolls/" in key]:
         del bank.store.objects[key]
 
@@ -91,7 +91,7 @@ def spoil_pin(bank: S3Server) -> None:
 
 
 def half_written(bank: S3Server) -> None:
-    """Its operator died between manifest and seal, three days ago."""
+    """Its operator died between manifest and commit record, three days ago."""
     other, now = BACKUPS[9], bank.store.now
     bank.store.now = now - timedelta(days=3)
     opened = bank_on(bank.store)
@@ -101,18 +101,18 @@ def half_written(bank: S3Server) -> None:
 
 
 HARM: dict[str, Harm] = {
-    "one copy of the seal": lambda bank: bank.store.flip(SEAL, 100),
+    "one copy of the seal": lambda bank: bank.store.flip(COMMIT_RECORD, 100),
     "one copy of the manifest": lambda bank: bank.store.flip(layout.second_copy(MANIFEST), 100),
-    "seal spoiled": spoil(SEAL),
-    "seal lost": lose(SEAL),
+    "seal spoiled": spoil(COMMIT_RECORD),
+    "seal lost": lose(COMMIT_RECORD),
     "manifest spoiled": spoil(MANIFEST),
     "manifest lost": lose(MANIFEST),
     "index spoiled": spoil(INDEX),
     "index lost": lose(INDEX),
-    "seal and manifest lost": lose(SEAL, MANIFEST),
+    "seal and manifest lost": lose(COMMIT_RECORD, MANIFEST),
     "VOID seal spoiled": spoil_once(f"seals/{BACKUP}"),
     "tomb spoiled": spoil_once("tombs/"),
-    "rolls lost": lose_rolls,
+    "rolls lost": lose_deletion_records,
     "read pin spoiled": spoil_pin,
     "never sealed": half_written,
 }
@@ -163,13 +163,13 @@ def test_delete_works_on_whatever_is_left(bank: S3Server, capsys: pytest.Capture
     code, said = command(capsys, "delete", gone, "--yes")
     assert (code, "is not a complete backup" in said) == (0, True)
     assert command(capsys, "gc", "--run", "--max-delete-percent", "100") == (0, ANY)
-    # Of a backup that is known by a roll alone its chunks are lost, too, and others had borrowed them.
+    # Of a backup that is known by a deletion record alone its chunks are lost, too, and others had reused them.
     assert command(capsys, "export", BACKUPS[2], "last.raw")[0] == (65 if left == "/rolls/" else 0)
 
 
 @pytest.mark.parametrize("verb", ["show", "check", "export"])
-@pytest.mark.parametrize("harm", [lose(SEAL), spoil(SEAL)], ids=["lost", "spoiled"])
-def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
+@pytest.mark.parametrize("harm", [lose(COMMIT_RECORD), spoil(COMMIT_RECORD)], ids=["lost", "spoiled"])
+def test_who_asks_for_a_backup_without_its_commit_record_is_sent_to_the_repair(
     bank: S3Server, capsys: pytest.CaptureFixture[str], harm: Harm, verb: str
 ) -> None:
     harm(bank)

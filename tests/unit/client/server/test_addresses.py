@@ -17,7 +17,7 @@ from tests.unit.openstack.cloud import Answer
 pytestmark = pytest.mark.filterwarnings("ignore::openstack.warnings.RemovedInSDK50Warning")
 
 
-class Site:
+class ProjectWithNetworks:
     def __init__(self, nova, connection):
         self.nova = nova
         self.neutron = nova.neutron
@@ -63,11 +63,11 @@ def site():
     with RestoringCloud([]) as cloud:
         nova = ComputeApi(cloud)
         with open_connection(nova.access) as connection:
-            yield Site(nova, connection)
+            yield ProjectWithNetworks(nova, connection)
 
 
 @pytest.mark.parametrize("stored", [{}, {"fixed_addresses": None}])
-def test_servers_do_not_swap_their_addresses_and_ask_for_no_floating_one(site, stored):
+def test_servers_do_not_rollback_their_addresses_and_ask_for_no_floating_one(site, stored):
     results = site.build(site.lose("db", "10.0.0.2", **stored), site.lose("web", "10.0.0.1", **stored))
     assert list(map(site.addresses, results)) == [["10.0.0.2"], ["10.0.0.1"]]
     assert [each["description"] for each in site.neutron.ports.values()] == ["", ""]

@@ -8,7 +8,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import key_of
 from cinderbank.lineage import GROUP_TAG
 from cinderbank.model import FINALIZER
-from tests.unit.controllers.policy.test_reconciler import POLICIES, House
+from tests.unit.controllers.policy.test_reconciler import POLICIES, PolicyOperator
 from tests.unit.controllers.policy.test_stored_policies import taken_over
 from tests.unit.policy.children import volume_id
 
@@ -28,7 +28,7 @@ def with_groups(house, members, snapshots=None):
 )
 def test_a_group_is_backed_up_as_a_set_that_is_not_called_one_moment(consistency, ready):
     members = [volume_id(1), volume_id(3)]
-    house = with_groups(House(selector=None, group={"groupID": GROUP, "consistency": consistency}), members)
+    house = with_groups(PolicyOperator(selector=None, group={"groupID": GROUP, "consistency": consistency}), members)
     house.days(1)
     specs = [each["spec"] for each in house.children()]
     assert [(it["source"]["volumeID"], it["set"]["size"], it["tags"][GROUP_TAG]) for it in specs] == [
@@ -51,11 +51,11 @@ def holding_a_group_snapshot():
 def test_a_group_snapshot_is_deleted_when_its_backups_have_ended_and_then_the_policy_can_go():
     house, snapshots = holding_a_group_snapshot()
     house.kube.delete(f"{POLICIES}/shop", "uid-shop")
-    assert house.tick("shop") == 60
+    assert house.reconcile("shop") == 60
     assert len(snapshots) == 2
     house.end()
-    house.tick("shop")
-    house.tick("shop")
+    house.reconcile("shop")
+    house.reconcile("shop")
     assert (list(snapshots), house.kube.names(POLICIES)) == (["other"], [])
 
 
@@ -63,8 +63,8 @@ def test_a_deleted_policy_without_credentials_names_its_group_snapshot_and_goes(
     house, _ = holding_a_group_snapshot()
     house.end()
     house.clouds.error = InvalidSpec("no Secret", reason="SecretNotFound")
-    house.tick("shop")
+    house.reconcile("shop")
     assert house.policy("shop")["metadata"]["finalizers"] == [FINALIZER]
     house.kube.delete(f"{POLICIES}/shop", "uid-shop")
-    house.tick("shop")
+    house.reconcile("shop")
     assert (house.said[-1], house.kube.names(POLICIES)) == ("GroupSnapshotLeft", [])

@@ -1,4 +1,4 @@
-"""Tests the watch of claims. tests/integration/test_populator.py has a real API server."""
+"""Tests the watch of PVCs. tests/integration/test_populator.py has a real API server."""
 
 import gc
 import logging
@@ -21,13 +21,13 @@ from tests.fakes.context import FakeContext
 SOURCE = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
 
 
-def claim(number, **spec):
+def pvc(number, **spec):
     metadata = {"namespace": "team", "name": f"data-{number}", "uid": f"uid-{number}", "resourceVersion": str(number)}
     return {"metadata": metadata, "spec": {"dataSourceRef": SOURCE, **spec}}
 
 
-class Server:
-    """Has `count` claims at the version 100, of which only the first is not bound."""
+class PvcApiServer:
+    """Has `count` PVCs at the version 100, of which only the first is not bound."""
 
     def __init__(self, count=1):
         self.count, self.requests, self.events, self.error = count, [], [], None
@@ -36,7 +36,7 @@ class Server:
         self.requests.append("list")
         for first in range(0, self.count, LIST_PAGE_SIZE):
             numbers = range(first, min(first + LIST_PAGE_SIZE, self.count))
-            items = [claim(each, volumeName="pv" if each else None) for each in numbers]
+            items = [pvc(each, volumeName="pv" if each else None) for each in numbers]
             yield {"metadata": {"resourceVersion": "100"}, "items": items}
 
     def watch(self, path, version, seconds):
@@ -51,13 +51,9 @@ class Server:
 
 
 def test_it_lists_once_and_continues_where_it_was():
-    server, seen = Server(), []
+    server, seen = PvcApiServer(), []
     watch = PvcWatch(server, "", lambda is_gone, raw: seen.append((is_gone, raw["kind"], raw["metadata"]["name"])))
-    server.events = [
-        ("ADDED", claim(101)),
-        ("DELETED", claim(102)),
-        ("BOOKMARK", {"metadata": {"resourceVersion": "110"}}),
-    ]
+    server.events = [("ADDED", pvc(101)), ("DELETED", pvc(102)), ("BOOKMARK", {"metadata": {"resourceVersion": "110"}})]
     assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, False)
     assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, True)
     server.error = Unavailable("no answer")
@@ -71,7 +67,7 @@ def test_it_lists_once_and_continues_where_it_was():
 
 @pytest.mark.parametrize(("error", "logs"), [(Forbidden("403"), False), (ValueError("half a line"), True)])
 def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, logs):
-    server = Server()
+    server = PvcApiServer()
     watch, server.error = PvcWatch(server, "team", lambda *_: None), error
     with caplog.at_level(logging.INFO):
         assert [watch.follow(), watch.follow(), watch.is_current] == [
@@ -87,7 +83,7 @@ def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, lo
 
 
 def test_a_failure_is_reported_when_the_watch_no_longer_counts_as_current():
-    server = Server()
+    server = PvcApiServer()
     reports = []
     watch = PvcWatch(server, "", lambda *_: None, lambda: reports.append(watch.is_current))
     watch.follow()  # its version has expired, which is no failure
@@ -98,7 +94,7 @@ def test_a_failure_is_reported_when_the_watch_no_longer_counts_as_current():
 
 
 def test_a_new_cluster_without_events_is_watched(monkeypatch):
-    server = Server(count=0)
+    server = PvcApiServer(count=0)
     server.watch = lambda path, version, seconds: iter(())
     watch = PvcWatch(server, "", lambda *_: None)
     monkeypatch.setattr("time.monotonic", lambda: 0.0)
@@ -108,17 +104,17 @@ def test_a_new_cluster_without_events_is_watched(monkeypatch):
     assert watch.is_current
 
 
-def test_of_many_claims_only_those_that_wait_take_memory():
+def test_of_many_pvcs_only_those_that_wait_take_memory():
     woken = []
     populator = Populator(FakeContext(), woken.append, lambda namespace: True)
-    watch = PvcWatch(Server(10_000), "", lambda is_gone, raw: populator.see(raw))
+    watch = PvcWatch(PvcApiServer(10_000), "", lambda is_gone, raw: populator.see(raw))
     watch.follow()
     tracemalloc.start()
     try:
         watch.follow()
         gc.collect()
-        kept_bytes, most_bytes = tracemalloc.get_traced_memory()
+        kept_bytes, max_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
     assert [each.name for each in woken] == ["data-0"]
-    assert kept_bytes < 200_000 and most_bytes < 2_000_000
+    assert kept_bytes < 200_000 and max_bytes < 2_000_000

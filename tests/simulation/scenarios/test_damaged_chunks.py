@@ -1,0 +1,74 @@
+"""Restores and drills of the real operator that meet a lost chunk."""
+
+import json
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.bank.metadata.damage_reports import known_damage
+from cinderbank.kube.paths import object_path
+from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, ShopWithManualRuns
+from tests.simulation.support.clock import MINUTE
+
+
+def prepare(clock, folder):
+    """The volume `files` gets a second backup, which shares its only chunk with the first."""
+    shop = ShopWithManualRuns(clock, folder)
+    shop.trigger("nightly")
+    shop.site.run(6 * MINUTE)
+    return shop
+
+
+def _backup_ids(shop):
+    volume_id = shop.team.disks["files"].volume.id
+    return sorted(each.status.backup_id for each in shop.backups() if each.spec.source.volume_id == volume_id)
+
+
+def _restore(shop, name, backup_id, **spec):
+    shop.create(RESTORE, name, source={"bank": {"bankRef": {"name": "main"}, "backupID": backup_id}}, **spec)
+    shop.site.run(6 * MINUTE)
+    return VolumeRestore(shop.kube.get(object_path(RESTORE, "team", name)))
+
+
+def _fails_and_heals(shop, harm, **spec):
+    store, both = shop.site.stores["cinderbank"], _backup_ids(shop)
+    [key] = [key for key in store.objects if f"/chunks/{both[0]}/" in key and key.endswith("/00000000")]
+    harm(store, key)
+    failed = _restore(shop, "first", both[1], **spec)
+    assert failed.status.phase == "Failed" and "marked as damaged" in failed.condition("Ready").message
+    assert sorted(each.backup_id for each in known_damage(store).backups) == both
+    shop.trigger("nightly")
+    shop.site.run(6 * MINUTE)
+    [newest] = set(_backup_ids(shop)) - set(both)
+    assert _restore(shop, "second", newest, **spec).status.phase == "Completed"
+    return failed
+
+
+def test_a_drill_reports_a_flipped_bit(shop):
+    drill = _fails_and_heals(shop, lambda store, key: store.flip(key, 8 * len(store.objects[key]) - 1), drill=True)
+    assert (drill.holds("Verified"), drill.condition("Verified").reason) == (False, "DataCorrupt")
+
+
+def test_a_policy_says_that_its_drill_found_damage(shop):
+    store = shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if f"/chunks/{_backup_ids(shop)[0]}/" in key])
+    shop.change(POLICY, "nightly", suspend=False, drill={"maxConcurrent": 2})
+    shop.site.run(6 * MINUTE)
+    drilled = shop.policy("nightly").condition("Drilled")
+    assert drilled.reason == "DrillFailed" and "missing or corrupt" in drilled.message, drilled
+
+
+def test_the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(shop):
+    def results(*options):
+        done = shop.site.command("drill", *options, "-o", "json")
+        return done.code, {row["claim"] or row["name"]: row["result"] for row in json.loads(done.out)["volumes"]}
+
+    shop.change(BANK, "main", copyTo={"name": "offsite"})
+    shop.site.run(10 * MINUTE, may_doze=True)
+    store = shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if f"/chunks/{_backup_ids(shop)[0]}/" in key])
+    assert results() == (1, dict.fromkeys(shop.team.disks, "Passed") | {"files": "Failed"})
+    assert results("files", "--bank", "offsite") == (0, {"files": "Passed"})
+
+
+def test_a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
+    restore = _fails_and_heals(shop, lambda store, key: store.delete_many([key]))
+    assert restore.condition("Ready").reason == "BackupDamaged"

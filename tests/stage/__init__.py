@@ -1,1 +1,0 @@
-"""Helpers of the demo and of the tests on the rig: clouds, namespaces and operators."""
