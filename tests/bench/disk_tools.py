@@ -157,7 +157,10 @@ class Own(DiskTool):
         return open_backup(self._bank, self._backup_id, SITE)
 
     def _job(self, request: Request) -> str:
-        job = self._write("job.json", Job(request=request, access=JobAccess(self.access)).model_dump_json())
+        # An earlier release refuses the fields that it does not know.
+        content = Job(request=request, access=JobAccess(self.access)).model_dump(mode="json", exclude_defaults=True)
+        content["request"]["kind"] = request.kind
+        job = self._write("job.json", json.dumps(content))
         # Its last event says why it failed.
         events = quote(str(self.folder / "events"))
         return f"({CINDERBANK} job {quote(str(job))} > {events}) || {{ tail -n 1 {events} >&2; false; }}"
