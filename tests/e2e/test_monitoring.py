@@ -290,8 +290,7 @@ def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, h
     home.apply(policy(monitored.volume_id, drill={"volumeType": "retired"}))
     alert.fires(showing="retired")
     patch(home, "vbp", drill={"volumeType": None})
-    alert.follow("delete", DRILL=home.run("get", "vrs", "-o", "jsonpath={.items[0].metadata.name}"))
-    until(lambda: home.run("get", "vrs", "-o", "name"), 240, "a new drill")
+    alert.run(f"{sys.executable} -m cinderbank drill -n NAMESPACE")
     wait_for(home, "vbp", "Drilled")
     alert.clears()
 

@@ -28,7 +28,7 @@ def read_banked_backup(backup: VolumeBackup, child: PolicyBackup | None) -> Bank
     if not (is_committed and status.site and status.backup_id and status.source and snapshot_at):
         return None
     key = PointKey(sys.intern(status.site), BackupId(status.backup_id), VolumeId(sys.intern(status.source.id)))
-    tags = _run_tags(backup, child)
+    tags = manifest_run_tags(backup, child)
     trimmed = Backup(
         key=key,
         at=snapshot_at,
@@ -45,7 +45,7 @@ def read_banked_backup(backup: VolumeBackup, child: PolicyBackup | None) -> Bank
     return BankedBackup(trimmed, min(child.point_at, point_at) if child else snapshot_at)
 
 
-def _run_tags(backup: VolumeBackup, child: PolicyBackup | None) -> dict[str, str]:
+def manifest_run_tags(backup: VolumeBackup, child: PolicyBackup | None) -> dict[str, str]:
     """Reconstruct the tags of the manifest that describe the backup's run."""
     metadata, spec, status = backup.metadata, backup.spec, backup.status
     tags = {name: value for name, value in spec.tags.items() if name not in lineage.CREATOR_TAGS}

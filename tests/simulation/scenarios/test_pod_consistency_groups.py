@@ -1,5 +1,7 @@
 """Scenarios of PVCs that share a Pod: `data` and `wal` belong to one database, and `files` to another application."""
 
+import json
+
 import pytest
 
 from cinderbank.api.view import AnyKind
@@ -296,3 +298,17 @@ def test_a_failed_thaw_is_reported_before_unheld_writes(site):
     site.create(POLICY, "team", "db", spec | {"template": {"spec": {"hooks": [CHECKPOINT, failing]}}})
     site.run(2 * MINUTE)
     assert {*_reasons(site, "Consistent", "db").values()} == {"ThawFailed"}
+
+
+def test_a_drill_and_the_table_show_that_a_group_is_held_back(site):
+    _back_up(site, "second", failing="wal")
+
+    listed = json.loads(site.command("get", "volumes", "-A", "-o", "json").out)["volumes"]
+    verdicts = {row["claim"]: row["protection"] for row in listed}
+    assert verdicts == {"team/data": "Protected", "team/wal": "BackupsFailed", "team/files": "Protected"}
+    drilled = site.command("drill", "-A")
+    assert drilled.code == 1, drilled.text
+    assert "a recovery would not use the tested backups of team/data," in drilled.text
+
+    _back_up(site, "third")
+    assert site.command("drill", "-A").code == 0

@@ -13,6 +13,7 @@ from cinderbank.client.backup_age import MAX_CLOCK_SKEW
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.drill.objects import DrillOrder
+from cinderbank.client.drill.recovery_gaps import recovery_gaps
 from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.protection import NOT_CINDER, NOT_CONFIRMED, PVC_LOST, UNBOUND
 from cinderbank.client.volumes.backups import BackupRow
@@ -236,7 +237,8 @@ def _gaps(overview: Overview, targets: Sequence[DrillTarget]) -> list[ObjectProb
         messages.append(
             "There is no PVC, and no volume that this site backs up. Check the namespace, or name a volume."
         )
-    return [explain_reason(NOT_CONFIRMED, each) for each in messages]
+    tested = (each.backup for each in targets if each.backup and not each.problem)
+    return [*(explain_reason(NOT_CONFIRMED, each) for each in messages), *recovery_gaps(overview, tested)]
 
 
 def _by_id(overview: Overview) -> dict[str, Volume]:

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
@@ -22,11 +22,13 @@ from cinderbank.api.view import (
 )
 from cinderbank.api.volume_backup import PvcSource
 from cinderbank.bank.catalog.backup import Backup
+from cinderbank.bank.catalog.runs import read_run, read_server
 from cinderbank.client.advice import find_problems, is_seen
 from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.root_disks import server_of_root_disk
 from cinderbank.client.volumes.open_requests import WriteTimes, awaits_operator, write_times
 from cinderbank.kube.backup_records import backup_of
+from cinderbank.kube.banked_backups import manifest_run_tags
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.summaries import child_of
 from cinderbank.lineage import CONSISTENT_TAG
@@ -122,11 +124,19 @@ def to_cached_object(raw: Raw, previous: CachedObject | None = None) -> CachedOb
         raw=None if is_good else raw,
         pvc=source_pvc_of(raw),
         root_disk_of=server_of_root_disk(resource) if isinstance(resource, VolumeBackup | RecoveryPoint) else "",
-        point=point and point.trimmed(),
+        point=point and _with_run(point, resource, raw).trimmed(),
         run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
         requested_at=_requested_at(resource, written, previous),
         answered_at=written.status,
     )
+
+
+def _with_run(point: Backup, resource: ResourceView | ClusterBackupBank, raw: Raw) -> Backup:
+    """Give a VolumeBackup the run that its RecoveryPoint will have after the next sync of the catalog."""
+    if not isinstance(resource, VolumeBackup):
+        return point
+    tags = manifest_run_tags(resource, child_of(raw))
+    return replace(point, run=read_run(point.key, point.backup_name, tags, read_server(point.server)))
 
 
 def _requested_at(

@@ -164,7 +164,7 @@ class _VolumeBuilder:
 
     def _judge_pvc(self, pvc: Pvc, summaries: Sequence[VolumeSummary]) -> Verdict:
         if pvc.report:
-            return judge_report(pvc.report, self._health, self._now, merge_summaries(summaries).counted)
+            return judge_report(pvc.report, self._health, self._now, merge_summaries(summaries))
         if pvc.lack:
             return Verdict.of(pvc.lack)
         if not any(each.policies for each in summaries) and self._is_left_out(pvc):

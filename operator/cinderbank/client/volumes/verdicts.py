@@ -76,8 +76,12 @@ class Verdict:
         return self.reason in ("Excluded", NOT_SELECTED, NOT_CINDER, UNBOUND)
 
 
-def judge_report(report: PvcVerdict, health: Health, now: float, backups: Sequence[BackupRow] = ()) -> Verdict:
-    """Return the verdict on a PVC that a ClusterBackupBank reports on. `backups` are those of its volume, if known."""
+_LAST_BACKUP_FAILED = replace(Verdict.of("BackupsFailed"), severity="warning")
+"""Of a volume that still has a recent good backup."""
+
+
+def judge_report(report: PvcVerdict, health: Health, now: float, volume: VolumeSummary | None = None) -> Verdict:
+    """Return the verdict on a PVC that a ClusterBackupBank reports on. `volume` is that of the PVC, if it is known."""
     reason = report.state(datetime.fromtimestamp(now, UTC))
     if reason not in (PROTECTED, NOT_CONFIRMED):
         return Verdict.of(reason)
@@ -85,10 +89,20 @@ def judge_report(report: PvcVerdict, health: Health, now: float, backups: Sequen
     bank = report.bank.metadata.name
     if doubt := _doubt(health, report.namespace, bank, credentials):
         return doubt
-    in_bank = [row for row in backups if (row["namespace"], row["bank"]) == (report.namespace, bank)]
-    if in_bank and all(row["fault"] for row in in_bank):
+    if volume is None:
+        return Verdict.of(reason)
+    in_bank = [row for row in volume.counted if (row["namespace"], row["bank"]) == (report.namespace, bank)]
+    good_times = [row["time"] for row in in_bank if not row["fault"]]
+    if in_bank and not good_times:
         return Verdict.of("BackupsFailed")  # the operator says so too, but only at its next check
+    if good_times and _has_failed_since(max(good_times), volume, in_bank):
+        return _LAST_BACKUP_FAILED
     return Verdict.of(reason)
+
+
+def _has_failed_since(good_at: float, volume: VolumeSummary, backups: Sequence[BackupRow]) -> bool:
+    """Return True if a backup after the last good one has failed, or is damaged."""
+    return volume.failed_at > good_at or any(row["fault"] and row["time"] > good_at for row in backups)
 
 
 def judge_summaries(summaries: Sequence[VolumeSummary], health: Health, now: float) -> Verdict:
@@ -112,8 +126,8 @@ def _judge_summary(volume: VolumeSummary, health: Health, now: float) -> Verdict
     if volume.is_late or any(now - good["time"] > policy.rpo_seconds for policy in policies):
         return Verdict.of("TooOld")
     # These two are only warnings, because the volume has a backup that is not too old.
-    if volume.failed_at > good["time"] or any(row["fault"] and row["time"] > good["time"] for row in backups):
-        return replace(Verdict.of("BackupsFailed"), severity="warning")
+    if _has_failed_since(good["time"], volume, backups):
+        return _LAST_BACKUP_FAILED
     if not policies:
         return replace(Verdict.of("NoPolicy"), severity="warning")
     verdict = max((_judge_policy(each, health) for each in policies), key=lambda each: each.rank)

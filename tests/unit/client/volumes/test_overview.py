@@ -117,12 +117,13 @@ def test_a_refusal_counts_for_all_that_use_the_same_key(reason, objects):
     ("reason", "points"),
     [
         ("BackupsFailed", [point("db", 2, fault="DataCorrupt")]),
-        ("Protected", [point("db", 2, fault="DataCorrupt"), point("db", 3)]),
+        ("BackupsFailed", [point("db", 2, fault="DataCorrupt"), point("db", 3)]),
+        ("Protected", [point("db", 2), point("db", 3, fault="DataCorrupt")]),
         ("BackupsFailed", [point("db", 2, fault="DataCorrupt"), *moved("other", VALID, point("db", 3))]),
     ],
-    ids=["its only backup", "an older one is good", "only another bank has a good one"],
+    ids=["its only backup", "an older one is good", "a newer one is good", "only another bank has a good one"],
 )
-def test_a_pvc_without_a_usable_backup_is_at_risk_before_the_operators_next_check(reason, points):
+def test_a_pvc_whose_last_backup_is_damaged_is_at_risk_before_the_operators_next_check(reason, points):
     [volume] = overview(*TEAM, *points).pvcs
     assert (volume.verdict.reason, volume.needs_attention) == (reason, reason != "Protected")
 
