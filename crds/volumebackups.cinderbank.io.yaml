@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 14d972446a106c38
+    cinderbank.io/schema-hash: 14bf4d4417b1e58f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1734,6 +1734,11 @@ spec:
               sourceParent:
                 description: For internal use. The snapshot or volume that the source was created from.
                   If it is deleted while the backup uses a temporary volume, the backup fails.
+                type: string
+                maxLength: 1024
+              sourceParentUpdatedAt:
+                description: For internal use. Cinder's updated_at of sourceParent, which shows a deletion
+                  that Cinder has refused.
                 type: string
                 maxLength: 1024
               adopted:

@@ -1,5 +1,6 @@
 """The temporary snapshot of a delta restore never delays the data, and is deleted whatever fails."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -244,3 +245,25 @@ def test_a_backup_is_not_committed_after_a_refused_deletion_of_the_parent(kind, 
     parent.status = "available"
     outcome = outcome_of(simulation)
     assert outcome.reason == "VolumeFailed" and parent.id in outcome.message
+
+
+def test_the_status_has_a_field_for_the_last_change_of_the_parent():
+    simulation, parent = backup_with_parent("own snapshot")
+    after("CreateVolume", simulation)
+    status = last_status("backup", simulation)
+    assert status["sourceParent"] == f"snapshot {parent.id}"
+    assert status["sourceParentUpdatedAt"] == parent.facts().updated_at
+
+
+@pytest.mark.parametrize(("is_deletion_refused", "phase"), [(False, Phase.COMPLETED), (True, Phase.FAILED)])
+def test_a_time_that_is_stored_in_the_text_of_the_parent_still_counts(is_deletion_refused, phase):
+    simulation, parent = backup_with_parent("own snapshot")
+    after("CreateVolume", simulation)
+    record = simulation.stored.record
+    text = f"snapshot {parent.id} as of {parent.facts().updated_at}"
+    state = replace(record.state, source_parent=text, source_parent_updated_at=None)
+    simulation.stored.record = replace(record, state=state)
+    if is_deletion_refused:
+        parent.status = "deleting"
+        parent.status = "available"
+    assert outcome_of(simulation).phase is phase

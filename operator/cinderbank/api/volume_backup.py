@@ -164,6 +164,8 @@ class VolumeBackupStatus(RunStatus):
     source_parent: Annotated[str, TruncateTo(1024)] | None = None
     """For internal use. The snapshot or volume that the source was created from. If it is deleted while the backup uses
     a temporary volume, the backup fails."""
+    source_parent_updated_at: Annotated[str, TruncateTo(1024)] | None = None
+    """For internal use. Cinder's updated_at of sourceParent, which shows a deletion that Cinder has refused."""
     adopted: bool | None = None
     """True if this object adopted an existing backup in the bank instead of taking a snapshot."""
     ignores_delete: bool | None = None

@@ -12,7 +12,7 @@ Cinder does not show whether a backend is Ceph, so this applies to all.
 from dataclasses import replace
 from datetime import timedelta
 
-from cinderbank.backup.steps import BackupObserved, SourceParent
+from cinderbank.backup.steps import BackupObserved, BackupState, SourceParent
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.ports.cloud import Cinder
@@ -25,6 +25,7 @@ from cinderbank.runs.transport.traits import traits_of
 from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
 _AS_OF = " as of "
+"""An earlier build of 0.7.0 stored the parent's `updated_at` after these words in `source_parent`."""
 
 
 def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -35,7 +36,7 @@ def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupOb
     # A later attempt may reuse what the first one has read, so the record never changes after the first request.
     if intents.find(o.state, intents.VOLUME) is None:
         parent = _find_parent(source, context.cinder)
-        return replace(o, source_parent=parent, state=replace(o.state, source_parent=_record(parent)))
+        return replace(o, source_parent=parent, state=_with_record_of(parent, o.state))
     if o.state.source_parent and o.bank is not None and o.bank.manifest:
         return replace(o, source_parent=_find_parent(source, context.cinder))
     return o
@@ -53,10 +54,15 @@ def _find_parent(source: VolumeFacts, cinder: Cinder) -> SourceParent | None:
     return None
 
 
-def _record(parent: SourceParent | None) -> str | None:
-    if parent is None or not parent.updated_at:
-        return _describe(parent)
-    return f"{_describe(parent)}{_AS_OF}{parent.updated_at}"
+def _with_record_of(parent: SourceParent | None, state: BackupState) -> BackupState:
+    updated_at = parent.updated_at if parent else ""
+    return replace(state, source_parent=_describe(parent), source_parent_updated_at=updated_at or None)
+
+
+def _read_record(state: BackupState) -> tuple[str, str]:
+    """Return the recorded description of the parent, and its `updated_at`."""
+    description, _, appended_updated_at = required(state.source_parent).partition(_AS_OF)
+    return description, state.source_parent_updated_at or appended_updated_at
 
 
 def _describe(parent: SourceParent | None) -> str | None:
@@ -97,7 +103,7 @@ def require_same_parent(o: BackupObserved) -> None:
     """Raise if Cinder may have flattened the source since the backup requested its temporary volume."""
     if o.state.source_parent is None:
         return
-    before, _, updated_at = o.state.source_parent.partition(_AS_OF)
+    before, updated_at = _read_record(o.state)
     if before != _describe(o.source_parent):
         event = "whose deletion began or ended"
     elif _may_have_survived_deletion(required(o.source_parent), updated_at):

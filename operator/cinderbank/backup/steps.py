@@ -121,6 +121,7 @@ class BackupState(RunState):
     ignores_delete: bool | None = None
     missed_change: str | None = None
     source_parent: str | None = None
+    source_parent_updated_at: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
