@@ -71,7 +71,8 @@ site has only the bank, and learns the lost cluster's objective from this."""
 POD_GROUP_TAG = "cinderbank.io/pod-group"
 """Only on the backup of a PVC that shares a Pod with others of its policy; see `PodGroup`."""
 SCHEDULED_TAG = "cinderbank.io/scheduled"
-"""`false` on the backups of a policy's run outside its schedule. `true` where a scheduled run could be taken for one."""
+"""`false` on the backups of a policy's run outside its schedule, and on those made at a terminal without Kubernetes.
+`true` where a scheduled run could be taken for an unscheduled one."""
 RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG, POD_GROUP_TAG, SCHEDULED_TAG)
 """The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"

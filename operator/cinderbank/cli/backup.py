@@ -1,6 +1,7 @@
 """The command `cinderbank backup`."""
 
 import secrets
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
@@ -26,7 +27,7 @@ from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_s
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
+from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, SCHEDULED_TAG, root_disk_id
 from cinderbank.policy.volume_selection import Pattern, select_volumes
 from cinderbank.text.mappings import deep_merge, value_at
 
@@ -186,9 +187,17 @@ def backup(arguments: BackupOptions) -> int:
         for label, spec in specs.items():
             name = lookup.volumes[label].name if label in lookup.volumes else ""
             body = new_object(VOLUME_BACKUP, (arguments.all_volumes and name) or label, spec, name)
+            if backend.is_local and _is_at_terminal():
+                # Not in the spec, so that cron can resume this backup, and a person can resume one of cron.
+                body = deep_merge(body, {"metadata": {"annotations": {SCHEDULED_TAG: "false"}}})
             is_batch = len(members) > 1 and label in members and not backend.is_local
             orders.append(RunOrder(spec, deep_merge(batch, body) if is_batch else body))
         return backend.start_backups(orders, skipped) or (FAILED if skipped else OK)
+
+
+def _is_at_terminal() -> bool:
+    """Return True if a person has started the command. Neither cron nor a systemd timer gives it a terminal."""
+    return sys.stdin.isatty() or sys.stderr.isatty()
 
 
 def _find_sources(backend: Backend, arguments: BackupOptions) -> _Sources:

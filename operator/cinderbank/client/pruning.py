@@ -51,7 +51,9 @@ def retention_verdicts(
 
 
 def _is_unscheduled(backup: Backup) -> bool:
-    """Return True for a backup that a policy made outside its schedule. Nothing records the schedule of a cron job."""
+    """Return True for a backup that a policy made outside its schedule, or that a person made at a terminal."""
+    if backup.tags.get(lineage.SCHEDULED_TAG) == "false":
+        return True
     run = lineage.run_from_tags(backup.tags, backup.backup_name)
     if run is not None and run.is_of_policy:
         return lineage.is_unscheduled_run(backup.tags, run.first_attempt or run.label)
@@ -61,8 +63,8 @@ def _is_unscheduled(backup: Backup) -> bool:
 
 
 def _in_recent_runs_of_cli(usable: Sequence[Backup], now: datetime) -> list[str]:
-    """Return the backups that `cinderbank backup` has just made without Kubernetes. Nothing shows which of them a person
-    has asked for, so all get the lifetime of an unscheduled one. A run ages as a whole, so that no set is torn apart."""
+    """Return the backups that `cinderbank backup` has just made without Kubernetes. A person may have started one through a
+    script, so all get the lifetime of an unscheduled one. A run ages as a whole, so that no set is torn apart."""
     of_cli = [each for each in usable if lineage.PROJECT_TAG in each.tags]
     recent_runs = {_run_id(each) for each in of_cli if now - each.at <= MIN_UNSCHEDULED_LIFETIME}
     return [each.backup_id for each in of_cli if _run_id(each) in recent_runs]

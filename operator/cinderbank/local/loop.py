@@ -39,7 +39,7 @@ from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.objects import Key
 from cinderbank.kube.set_index import SetIndex, SetView
-from cinderbank.lineage import PROJECT_TAG, SET_SIZE_TAG
+from cinderbank.lineage import PROJECT_TAG, SCHEDULED_TAG, SET_SIZE_TAG
 from cinderbank.local.leftovers import owner_tag
 from cinderbank.local.records import NAMESPACE, NOT_WRITTEN, FileRecords
 from cinderbank.openstack.cinder import OpenStackCinder
@@ -273,8 +273,12 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, owner: str, *, f
     kind: RunKind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if isinstance(record.request, BackupRequest) and context.project:
-        size = {SET_SIZE_TAG: str(record.request.set.size)} if record.request.set else {}
-        request = replace(record.request, maker_tags={PROJECT_TAG: context.project, **size}, owner=owner)
+        tags = {PROJECT_TAG: context.project}
+        if record.request.set:
+            tags[SET_SIZE_TAG] = str(record.request.set.size)
+        if run.is_unscheduled:
+            tags[SCHEDULED_TAG] = "false"
+        request = replace(record.request, maker_tags=tags, owner=owner)
         record = replace(record, request=request)
     if forgets_failures:
         fresh = replace(record.state, failures=0, next_try_at=None, delay=None, cloud=context.location or None)

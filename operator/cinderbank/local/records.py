@@ -24,6 +24,7 @@ from cinderbank.backup.source import NOT_DESCRIBED
 from cinderbank.ceph.credentials import CephFiles
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
+from cinderbank.lineage import SCHEDULED_TAG
 from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
 from cinderbank.runs.state import Phase, Record, Request, RunIdentity, RunReport, RunState
@@ -94,6 +95,12 @@ class FileRecords:
     @property
     def is_canceled(self) -> bool:
         return bool(self.raw["spec"].get("cancel"))
+
+    @property
+    def is_unscheduled(self) -> bool:
+        """True if a person has started this backup."""
+        annotations: Mapping[str, str] = self.raw["metadata"].get("annotations", {})
+        return annotations.get(SCHEDULED_TAG) == "false"
 
     @property
     def is_over(self) -> bool:

@@ -1,11 +1,13 @@
 """`cinderbank bank prune` deletes only the backups of its own project, and keeps up with any schedule."""
 
 import json
+import os
 import time
 import uuid
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import time_machine
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
@@ -79,6 +81,26 @@ def test_a_backup_of_the_cli_stays_for_48_hours(made, run, s3):
     _, *recent = made([49, 47, 2, 1], tags=OURS)
     assert run(PRUNE).out.count("Recent") == 2
     assert left(s3) == {*recent}
+
+
+@pytest.fixture
+def terminal():
+    controller, device = os.openpty()
+    with open(controller, "rb"), open(device) as stream:
+        yield stream
+
+
+def test_backups_from_a_terminal_displace_no_scheduled_one(run, s3, terminal):
+    def back_up(days_ago):
+        with time_machine.travel(time.time() - days_ago * 24 * 3600):
+            return json.loads(run("backup v0 -o json").out)["items"][0]["status"]["backupID"]
+
+    scheduled = [back_up(6), back_up(5)]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sys.stdin", terminal)
+        manual = [back_up(4), back_up(3)]
+    run(PRUNE)
+    assert left(s3) == {scheduled[-1], manual[-1]}
 
 
 def test_nothing_is_deleted_when_the_login_fails(made, run, s3, cloud):
