@@ -231,6 +231,37 @@ def test_a_pvc_that_a_scale_down_has_deleted_is_not_left_behind_unasked(sites):
     _has_moved(sites, "team")
 
 
+def _add_queue(sites, namespace):
+    """Back up the PVC of a stopped StatefulSet at B."""
+    b = sites.b
+    b.add_pvc(namespace, "data-queue-0")
+    pod = {"metadata": {"labels": {"app": "queue"}}, "spec": {"containers": [{"name": "queue"}]}}
+    spec = {"replicas": 0, "template": pod, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    b.kube.create(f"/apis/apps/v1/namespaces/{namespace}/statefulsets", {"metadata": {"name": "queue"}, "spec": spec})
+    sites.run()
+    sites.runs(f"backup --pvc data-queue-0 -n {namespace} --context b --wait")
+
+
+def test_a_namespace_whose_last_pvc_a_scale_down_has_deleted_is_not_left_behind_unasked(sites):
+    _add_queue(sites, "mail")
+    sites.b.kube.remove(pvc_path("mail", "data-queue-0"))
+    sites.run()
+    _changes_nothing(sites, ALL, "ClaimNotMovable", "statefulset/queue", "--exclude-pvc mail/data-queue-0")
+    _changes_nothing(sites, f"{BACK} -A --dry-run --exclude-namespace mail", code=0)
+    sites.runs(f"{ALL} --exclude-pvc mail/data-queue-0")
+    _has_moved(sites, "shop", "team")
+
+
+@pytest.mark.sweep
+def test_the_clean_up_after_a_move_is_not_taken_for_a_scale_down(sites):
+    _add_queue(sites, "mail")
+    sites.runs(f"{BACK} -n mail --yes")
+    sites.b.kube.remove(pvc_path("mail", "data-queue-0"))
+    sites.run()
+    sites.runs(ALL)
+    _has_moved(sites, "shop", "team")
+
+
 def test_wrong_options_are_refused(sites):
     for words, text, code in (
         (f"{BACK} -n shpo", "no PVC in namespace shpo", 65),

@@ -1,7 +1,7 @@
 """Plans a move of one namespace or of all. It changes nothing, and works while the applications run."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -9,6 +9,7 @@ from cinderbank.bank.store.interface import map_parallel
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.move.deleted_pvcs import read_unmoved_pvcs, scale_down_problems
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.move.plan_namespace import plan_namespace
 from cinderbank.client.move.projects import Projects
@@ -75,10 +76,26 @@ def plan_move(source: Cluster, target: Cluster, request: MoveRequest, projects: 
             plan.namespaces.append(result)
             plan.problems |= result.problems
     plan.problems |= _quota_problems(plan.namespaces)
+    if request.all_namespaces:
+        plan.problems |= _problems_of_other_namespaces(source, request, selected, at_source)
     skipped = {*request.exclude_namespace, *plan.already_moved}
     at_target = sorted(each for each in _list_pvcs(target, request) if each[0] not in skipped)
     plan.only_at_target = [f"{it}/{name}" for it, name in at_target if name not in at_source.get(it, ())]
     return plan
+
+
+def _problems_of_other_namespaces(
+    source: Cluster, request: MoveRequest, selected: Sequence[str], at_source: Mapping[str, list[str]]
+) -> dict[str, ObjectProblem]:
+    """A namespace may have nothing to move only because a scale-down has deleted its PVCs."""
+    backed_up = {namespace for namespace, _ in _list_backed_up_pvcs(source, request)}
+    problems: dict[str, ObjectProblem] = {}
+    for namespace in sorted(backed_up.difference(selected, request.exclude_namespace)):
+        cluster = Cluster(source.api, namespace)
+        deleted = read_unmoved_pvcs(cluster).difference(at_source.get(namespace, ()))
+        wanted = [name for name in deleted if not names_pvc(request.exclude_pvc, namespace, name)]
+        problems |= scale_down_problems(cluster, wanted)
+    return problems
 
 
 def _list_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, str]]:

@@ -3,9 +3,9 @@
 from contextlib import suppress
 
 from cinderbank.api.view import AnyKind
-from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move import backups, sides, workloads
+from cinderbank.client.move.deleted_pvcs import NOT_MOVABLE, pvcs_of_last_run, scale_down_problems
 from cinderbank.client.move.direction import why_not_replaceable
 from cinderbank.client.move.earlier_moves import find_earlier_work, is_settled
 from cinderbank.client.move.granting import check_grant
@@ -30,7 +30,6 @@ from cinderbank.text.time_format import format_time
 
 PVC_IN_USE = "ClaimInUse"
 TARGET_MAY_BE_NEWER = "TargetMayBeNewer"
-_NOT_MOVABLE = "ClaimNotMovable"
 
 
 def plan_namespace(source: Cluster, target: Cluster, request: MoveRequest, projects: Projects) -> NamespacePlan:
@@ -87,7 +86,7 @@ def _add_pvc(plan: NamespacePlan, name: str) -> None:
     elif running and not _has_reserved_its_volume(plan, running):
         plan.refuse(label, "ClaimTaken", f"{running.title} restores into it at the source")
     elif volume is None or AnyKind(plan.source.pvcs[name]).is_deleting:
-        plan.refuse(label, _NOT_MOVABLE, f"{_why_not_movable(plan, name)}. --exclude-pvc {label} leaves it out")
+        plan.refuse(label, NOT_MOVABLE, f"{_why_not_movable(plan, name)}. --exclude-pvc {label} leaves it out")
     else:
         old_volume = _old_volume(plan, name)
         reservation = running.name if running else ""
@@ -132,10 +131,10 @@ def _check_target(plan: NamespacePlan, name: str) -> None:
     if running and not plan.state.is_own(running):
         plan.refuse(label, "ClaimTaken", f"{running.title} restores into it at the target")
     elif AnyKind(plan.target.pvcs.get(name)).is_deleting and not plan.state.unfinished(name):
-        plan.refuse(label, _NOT_MOVABLE, "it is Terminating at the target; wait until it is gone")
+        plan.refuse(label, NOT_MOVABLE, "it is Terminating at the target; wait until it is gone")
     elif move.old_volume and not plan.target.cinder_id(move.old_volume):
         message = f"its PersistentVolume {move.old_volume} at the target is missing, or is not of the Cinder CSI driver"
-        plan.refuse(label, _NOT_MOVABLE, message)
+        plan.refuse(label, NOT_MOVABLE, message)
     elif move.old_volume:
         _check_direction(plan, name, move.volume.id, plan.target.cinder_id(move.old_volume))
 
@@ -255,26 +254,12 @@ def _check_snapshot_quota(plan: NamespacePlan) -> None:
 def _deleted_pvcs(plan: NamespacePlan) -> list[str]:
     """Return the PVCs that have gone within the last run, as when a StatefulSet has deleted them on its scale-down."""
     listed = [each for each in plan.source.backups[plan.source.bank.name] if each.site == plan.source.site]
-    last_at = max((each.at for each in listed), default=None)
-    deleted = set()
-    for backup in listed:
-        if last_at and backup.pvc and last_at - backup.at <= MAX_ORIGINAL_LAG:
-            namespace, name = backup.pvc
-            if namespace == plan.namespace and name not in plan.source.pvcs:
-                deleted.add(name)
-    return sorted(deleted)
+    return sorted(pvcs_of_last_run(listed, plan.namespace) - plan.source.pvcs.keys())
 
 
 def _check_deleted_pvcs(plan: NamespacePlan) -> None:
-    """A scale-down may have deleted the PVC. Its replica would start at the target with no data, or with old data."""
     deleted = list(filter(plan.selects, _deleted_pvcs(plan)))
-    for name, owner in sorted(workloads.stateful_sets_of(plan.source.cluster, deleted).items()):
-        label = plan.label(name)
-        message = (
-            f"the last backups of the source have this PVC of {owner}, but it was deleted since. Restore it at the"
-            f" source first. --exclude-pvc {label} leaves it out"
-        )
-        plan.refuse(label, _NOT_MOVABLE, message)
+    plan.problems |= scale_down_problems(plan.source.cluster, deleted)
 
 
 def _warn_about_the_rest(plan: NamespacePlan) -> None:
