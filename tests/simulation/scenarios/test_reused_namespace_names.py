@@ -8,7 +8,7 @@ import pytest
 from cinderbank.api.bank_status import SYNC_ANNOTATION
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import Forbidden
-from cinderbank.kube.paths import kind_path, namespace_path, object_path
+from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path
 from tests.fakes import s3_server
 from tests.simulation.scenarios.test_cluster_bank_commands import Terminal
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA, RecoveryCluster
@@ -219,6 +219,45 @@ def test_a_rollback_grants_a_namespace_that_git_has_recreated(site):
     assert site.volume("team", "data").content == "orders"
 
 
+def test_a_restore_of_the_new_teams_own_backup_grants_nothing(site):
+    site.reuse()
+    site.back_up_new_team()
+    site.admin("restore --pvc data --to-pvc copy -n team --dry-run")
+    site.admin("restore --pvc data --to-pvc copy -n team --yes --wait")
+    site.admin("rollback --pvc data -n team --yes")
+    assert site.volume("team", "copy").content == NEW
+    # This may be a misspelled PVC of the new team.
+    assert "cinderbank grant -n team" in site.admin("restore --pvc logs -n team --yes --wait", 1).text
+    assert not site.grants()
+    _shows_nothing_old(site)
+
+
+def test_a_restore_of_all_pvcs_does_not_guess_which_owner_it_means(site):
+    site.reuse()
+    site.back_up_new_team("site")
+    site.kube.remove(pvc_path("team", "site"))
+    site.run(MINUTE)
+    restore = "restore --all-pvcs -n team --yes --wait"
+    text = site.admin(restore, 1).text
+    assert "NotGranted" in text and "--allow-incomplete" in text and not site.of_team(RESTORE)
+    site.admin(f"{restore} --allow-incomplete")
+    assert site.restored() == [("team", "site")] and not site.grants()
+    site.admin("grant -n team --yes")
+    site.admin(restore)
+    assert site.restored() == [("team", "data"), ("team", "logs"), ("team", "site")]
+
+
+@pytest.mark.sweep
+def test_the_restore_of_another_site_grants_a_namespace_that_has_backups(site):
+    site.fail_over()
+    site.add_namespace("team")
+    site.run(MINUTE)
+    site.reuse()
+    site.back_up_new_team("site")
+    site.admin("restore --pvc data --site site-a -n team --yes --wait")
+    assert site.volume("team", "data").content == "orders"
+
+
 def test_inherited_backups_stay_hidden_in_a_recreated_cluster_bank(site):
     site.fail_over(bank={"accessMode": "ReadOnly"})
     site.add_namespace("team")
@@ -331,7 +370,7 @@ def test_all_namespaces_grants_only_those_that_it_creates(site):
     site.reuse()
     site.admin(RUNBOOK.replace("--yes --wait", "--dry-run"), 1)
     assert not site.grants()
-    assert "cinderbank restore --all-pvcs -n team" in site.admin(RUNBOOK, 1).text
+    assert "cinderbank grant -n team`, and repeat" in site.admin(RUNBOOK, 1).text
     assert site.restored() == [("shop", "data")] and len(site.grants()) == 1 and not site.visible()
     site.sync({("shop", "data"): "prices"})
     site.delete_namespace("team")
@@ -346,7 +385,7 @@ def test_all_namespaces_learns_of_a_new_owner_from_the_operator_too(site):
     store = site.stores["backups"]
     store.delete_many([key for key in store.objects if "/successors/" in key])
     site.answers[RECORDS] = 403, {"kind": "Status", "reason": "Forbidden", "message": "no role allows it"}
-    assert "cinderbank restore --all-pvcs -n team`, which grants" in site.admin(RUNBOOK, 1).text
+    assert "cinderbank grant -n team`, and repeat" in site.admin(RUNBOOK, 1).text
     assert not site.visible()
 
 

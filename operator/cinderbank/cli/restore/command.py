@@ -157,7 +157,7 @@ def _restore_in_cluster(cluster: Cluster, arguments: RestoreOptions) -> int:
             from cinderbank.cli.restore.all_namespaces import restore_cluster  # only this mode needs the S3 client
 
             return restore_cluster(cluster, name, arguments)
-    elif (code := grant_before_planning(cluster, arguments)) is not None:
+    elif (code := grant_before_planning(cluster, arguments, means_all=arguments.means_all)) is not None:
         return code
     if arguments.all_pvcs or arguments.reserve:
         return reserve(OperatorBackend(cluster, arguments), arguments)

@@ -44,6 +44,10 @@ class RestoreOptions(NewVolumeOptions):
     map_security_group: Pairs
 
     @property
+    def means_all(self) -> bool:
+        return self.all_pvcs or self.all_volumes
+
+    @property
     def needs_only_newest(self) -> bool:
         return self.all_pvcs or (self.all_volumes and not self.as_of and not self.server)
 

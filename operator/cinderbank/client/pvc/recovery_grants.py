@@ -125,7 +125,7 @@ def _other_owner_error(name: str, site: str, visibility: Visibility) -> InvalidS
 def _not_granted_error(name: str) -> InvalidSpec:
     return InvalidSpec(
         f"it was created again, and may belong to another team than the earlier backups of its name. If it does not, run"
-        f" `cinderbank restore --all-pvcs -n {name}`, which grants them. Otherwise add --exclude-namespace {name}",
+        f" `cinderbank grant -n {name}`, and repeat this command. Otherwise add --exclude-namespace {name}",
         reason=NOT_GRANTED,
     )
 
