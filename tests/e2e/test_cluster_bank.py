@@ -178,7 +178,9 @@ def test_a_team_policy_runs_hooks_and_its_backup_survives_the_namespace(stage, b
         home.wait(
             "vbp", "cluster", lambda it: condition(it, "Ready")["reason"] == "NoRemainingPVCs", seconds=LIMIT_SECONDS
         )
-        team.runs(BACK_UP)
+        back_up, list_backups = BACK_UP.splitlines()
+        assert "HooksLeftOut" in team.runs(f"! {back_up}")
+        team.runs(f"{back_up} --set 'hooks=[]'\n{list_backups}")
 
         delete_with_volumes(home)
         admin.runs(runbook.RESTORE_DELETED_NAMESPACE, NAMESPACE=home.name)

@@ -207,7 +207,7 @@ def a_policy_selects_by_no_name_that_means_another_volume(page):
     twins = [cloud.add_volume(cloud.new_id("volume"), name="twin", size_gib=1).id for _ in range(2)]
     for each in twins:
         page.mutations.confirm(page.plan("backup", volume=each))
-    assert page.site.command("backup", "--pvc=wal", "--wait").code == 0
+    assert page.site.command("backup", "--pvc=wal", "--wait", "--set=hooks=[]").code == 0
     of_pvc = page.team.volume_of(page.team.disks["wal"])
     for volume_id, selector in ((twins[0], {"volumeIDs": twins[:1]}), (of_pvc.id, {"volumeNames": [of_pvc.name]})):
         page.mutations.confirm(page.plan("protect", volume=volume_id, name="one"))
@@ -345,7 +345,7 @@ def a_restored_volume_is_marked_before_and_after_its_first_backup(page):
     original, restored = page.team.disks["wal"].volume.id, page.team.volume_of(page.team.disks["wal"]).id
     assert page.rows("volumes", volumeID=original, origin="")
     assert page.rows("volumes", volumeID=restored, origin=f"restored from {original[:8]}")
-    assert page.site.command("backup", "--pvc=wal", "--wait").code == 0
+    assert page.site.command("backup", "--pvc=wal", "--wait", "--set=hooks=[]").code == 0
     for name in ("volumes", "backups"):
         assert page.rows(name, volumeID=restored)[0]["origin"].endswith(f"Z from {original[:8]}")
 

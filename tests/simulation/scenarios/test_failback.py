@@ -97,7 +97,7 @@ def test_the_final_backup_selects_pvcs_by_label(shop):
     before, by_label = backups(), " ".join(BY_LABEL)
     assert "has the labels 'app=other'" in shop.runs("backup -l app=other --pvc wal", 65)
     assert "not both" in shop.runs(f"backup {by_label} --all-volumes", 64)
-    shop.runs(f"backup {by_label} --pvc wal --wait")
+    shop.runs(f"backup {by_label} --pvc wal --wait --set hooks=[]")
     new = [spec for name, spec in backups().items() if name not in before]
     assert sorted(it["source"]["persistentVolumeClaim"]["name"] for it in new) == sorted(it.name for it in shop.disks)
     assert len({it["tags"][BATCH_TAG] for it in new}) == 1

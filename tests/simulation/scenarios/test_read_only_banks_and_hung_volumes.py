@@ -226,7 +226,7 @@ def test_commands_refuse_a_read_only_bank(shop):
     assert [(each["metadata"]["name"], each["spec"]) for each in shop.site.all(BACKUP, POLICY)] == before
     shop.runs("schedule --name db --set suspend=false --dry-run")
     shop.runs("schedule --name db --bank offsite --now --dry-run")
-    shop.runs("backup --pvc wal --bank offsite")
+    shop.runs("backup --pvc wal --bank offsite --set hooks=[]")
 
 
 @pytest.mark.sweep

@@ -188,7 +188,7 @@ def test_a_former_primary_is_not_offered_to_the_controller(scene):
 
 def test_a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
     scene.back_up({"pg-1": CNPG})
-    scene.runs("backup --pvc pg-1 --wait")
+    scene.runs("backup --pvc pg-1 --wait --set hooks=[]")
     for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
         scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
     scene.lose({"pg-2": CNPG})

@@ -317,7 +317,7 @@ def test_backups_of_the_restored_pvcs_do_not_make_them_outdated(shop):
     shop.lose_the_cluster()
     shop.runs(RUNBOOK)
     shop.sync()
-    shop.runs("backup --pvc data-db-0 --pvc wal --wait")
+    shop.runs("backup --pvc data-db-0 --pvc wal --wait --set hooks=[]")
     assert "may begin" in shop.runs(RUNBOOK)
 
 
@@ -352,7 +352,7 @@ def test_data_sources_of_a_group_get_one_run(shop):
 
 
 def test_data_sources_ignore_the_manual_backup_of_one_member(shop):
-    shop.runs("backup --pvc wal --wait")
+    shop.runs("backup --pvc wal --wait --set hooks=[]")
     _populate(shop)
     shop.has("second")
 

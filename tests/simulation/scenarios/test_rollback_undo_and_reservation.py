@@ -81,11 +81,11 @@ def test_a_run_that_lacks_a_pvc_is_skipped_also_without_objects(shop):
 
 
 def test_backups_of_one_command_are_one_run(shop):
-    shop.runs("backup --pvc data-db-0 --tag why=alone --wait")
-    shop.runs("backup --pvc wal --tag why=alone --wait")
+    shop.runs("backup --pvc data-db-0 --tag why=alone --wait --set hooks=[]")
+    shop.runs("backup --pvc wal --tag why=alone --wait --set hooks=[]")
     assert "NoCommonRun" in shop.runs(f"{REPLACE} --tag why=alone", 64)
     shop.write("by hand")
-    shop.runs("backup --pvc data-db-0 --pvc wal --wait")
+    shop.runs("backup --pvc data-db-0 --pvc wal --wait --set hooks=[]")
     shop.write("later")
     shop.runs("rollback --pvc wal --pvc data-db-0 --yes")
     shop.has("by hand")

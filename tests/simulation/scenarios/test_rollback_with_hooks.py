@@ -37,6 +37,17 @@ def _is_backed_up(site, consistent):
         assert (each["status"]["phase"], AnyKind(each).holds("Consistent")) == ("Completed", consistent), each["status"]
 
 
+def test_a_manual_backup_does_not_leave_out_the_hooks_unasked(sites):
+    backup = "backup --context a -n team --wait"
+    before = len(sites.a.all("VolumeBackup"))
+    for selection in ("--pvc data", "-l app=db"):
+        sites.runs(f"{backup} {selection}", "HooksLeftOut", "--name db --now", "hooks=[]", code=1)
+    assert [each["status"]["phase"] for each in sites.a.all("VolumeBackup")] == ["Completed"] * (before + 3)
+    sites.runs(f"{backup} --pvc data --set hooks=[]")
+    sites.scale(0, sites.a)
+    sites.runs(f"{backup} --pvc data")
+
+
 @pytest.mark.sweep
 def test_the_run_after_a_rollback_has_its_hooks(sites):
     sites.runs(ROLLBACK)

@@ -204,7 +204,7 @@ def test_an_incomplete_run_and_a_single_backup_are_skipped(shop):
     site = _ready(shop)
     shop.fail_jobs(lambda request: getattr(request, "source", None) and request.source.id == shop.disks[1].volume.id)
     _back_up(shop)
-    shop.runs("backup --pvc data-db-0 --wait")
+    shop.runs("backup --pvc data-db-0 --wait --set hooks=[]")
     site.run(3 * MINUTE)
     assert _contents(site) == _data("second") and site.standby.holds("Ready")
     shop.fail_jobs(lambda request: False)

@@ -52,7 +52,7 @@ def _change_policy(life, app, **spec):
 
 def _replace_volumes(life):
     for _ in range(MAX_RUNS_BACK + 1):
-        life.succeeds("backup", f"--pvc={DISKS['db'][0]}", "--wait")
+        life.succeeds("backup", f"--pvc={DISKS['db'][0]}", "--wait", "--set=hooks=[]")
     life.check("one PVC gets manual backups")
     fail_a_rollback(life)
     life.play(0, ["undo_a_rollback", "restore_the_server"])
