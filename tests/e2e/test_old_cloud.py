@@ -54,7 +54,7 @@ class OldCloudTrip:
     ids: dict[str, str]
     """By their names."""
 
-    def run(self, verb: str, site: RealSite, *more: str) -> dict[str, dict[str, Any]]:
+    def run(self, verb: str, site: RealSite, *more: str, code: int = 0) -> dict[str, dict[str, Any]]:
         """The status of each backup or restore, by the name of its volume."""
         words = [verb, *self.ids, "--bank", str(self.bank_file), "--os-cloud", site.letter, "-o", "json", *more]
         variables = {"XDG_STATE_HOME": str(self.bank_file.parent), "PYTHONPATH": str(ROOT / "operator")}
@@ -64,14 +64,15 @@ class OldCloudTrip:
             capture_output=True, text=True, timeout=LIMIT_SECONDS,
         )  # fmt: skip
         print("$ cinderbank", *words, f"\n{done.stderr}")
-        assert done.returncode == 0, done.stdout
+        assert done.returncode == code, done.stdout
         statuses = {each["status"]["source"]["volumeID"]: each["status"] for each in json.loads(done.stdout)["items"]}
         return {name: statuses[volume_id] for name, volume_id in self.ids.items()}
 
     def there_and_compared(self) -> dict[str, dict[str, Any]]:
         """Backs up, restores, compares, and deletes the restored volumes. Returns the backups."""
         backups = self.run("backup", self.source)
-        restores = self.run("restore", self.target, "--yes")
+        refuses_long_value = self.target.letter == zed.LETTER
+        restores = self.run("restore", self.target, "--yes", code=1 if refuses_long_value else 0)
         for name, status in restores.items():
             assert status["backupID"] == backups[name]["backupID"]
             assert self.target.volume_sha256(status["volumeID"]) == self.source.volume_sha256(self.ids[name])

@@ -28,7 +28,7 @@ COMMAND_GROUPS = {
     "rollback": {
         "What to roll back": "--pvc --statefulset --selector --undo",
         "Which backups": "--as-of --site --tag --mixed-runs",
-        "New volumes": _NEW_VOLUMES,
+        "New volumes": f"{_NEW_VOLUMES} --allow-incomplete",
         "Names at this site": _MAPPINGS,
     },
     "schedule": {
@@ -44,7 +44,7 @@ COMMAND_GROUPS = {
     },
     "move": {
         "What to move": "--from --to --namespace --all-namespaces --exclude-namespace --exclude-pvc --force-pvc",
-        "New volumes": "--map-class --map-type --map-zone --standby --no-delta",
+        "New volumes": "--map-class --map-type --map-zone --standby --no-delta --allow-incomplete",
     },
     "drill": {
         "What to test": "--pvc --all-namespaces --exclude",

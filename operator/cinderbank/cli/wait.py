@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from cinderbank.cli.backends.options import BackendOptions
-from cinderbank.cli.backends.select import LOCAL, TIMEOUT, choose_backend, open_backend
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE, LOCAL, TIMEOUT, choose_backend, open_backend
 from cinderbank.cli.cluster import OBJECTS
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 
@@ -17,7 +17,7 @@ class WaitOptions(BackendOptions):
         return choose_backend(self)
 
 
-@options(WaitOptions, OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)
+@options(WaitOptions, OBJECTS, TIMEOUT, ALLOW_INCOMPLETE, *LOCAL, *CLUSTER, OUTPUT)
 def wait(arguments: WaitOptions) -> int:
     """Show the progress of backups and restores until they finish.
 

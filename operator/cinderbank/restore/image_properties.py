@@ -21,7 +21,13 @@ from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step
-from cinderbank.runs.volume_properties import NOT_RESTORED, format_keys, is_restored_property
+from cinderbank.runs.volume_properties import (
+    NOT_RESTORED,
+    REFUSED,
+    format_keys,
+    is_invalid_property,
+    is_restored_property,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,13 +126,19 @@ class NoteLosses(Step):
 
     message: str
     """Empty if it lacks nothing any more."""
+    refused: str = ""
+    """The losses that are not on purpose."""
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, state: RestoreState) -> RestoreState:
         placement = required(state.placement)
-        warnings = tuple(each for each in placement.warnings if each.reason != NOT_RESTORED)
+        others = [each for each in placement.warnings if each.reason not in (NOT_RESTORED, REFUSED)]
+        losses = []
         if self.message:
             context.records.event(NOT_RESTORED, self.message, warning=True)
-            warnings = (*warnings[: MAX_WARNINGS - 1], RunWarning(NOT_RESTORED, self.message))
+            losses.append(RunWarning(NOT_RESTORED, self.message))
+        if self.refused:
+            losses.append(RunWarning(REFUSED, self.refused))
+        warnings = (*others[: MAX_WARNINGS - len(losses)], *losses)
         return replace(state, placement=replace(placement, warnings=warnings))
 
 
@@ -184,9 +196,13 @@ def next_step_for_properties(
     for step, _ in corrections:
         if intents.count_tries(o.state, step.intent) <= o.request.retry_limit:
             return step
-    lost = "; ".join([*(message for _, message in corrections), *_describe_omitted(o, volume)])
-    is_noted = any(each.reason == NOT_RESTORED for each in required(o.state.placement).warnings)
-    return None if is_noted == bool(lost) else NoteLosses(lost)
+    failures = [message for _, message in corrections]
+    lost = "; ".join([*failures, *_describe_omitted(o, volume)])
+    refused = "; ".join([*failures, *_describe_invalid(o, volume)])
+    noted = {each.reason for each in required(o.state.placement).warnings}
+    if (NOT_RESTORED in noted) == bool(lost) and (REFUSED in noted) == bool(refused):
+        return None
+    return NoteLosses(lost, refused)
 
 
 def property_differences(
@@ -215,3 +231,9 @@ def _describe_omitted(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
     original = required(o.state.source).image_metadata.keys() - {_SIGNATURE_KEY}
     if keys := [key for key in original if not is_restored_property(key) and key not in volume.image_metadata]:
         yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({format_keys(keys)})"
+
+
+def _describe_invalid(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
+    missing = required(o.state.source).image_metadata.keys() - volume.image_metadata.keys()
+    if keys := [key for key in missing if is_invalid_property(key)]:
+        yield f"Cinder rejects the keys of some image metadata ({format_keys(keys)})"

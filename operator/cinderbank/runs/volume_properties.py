@@ -10,6 +10,8 @@ from cinderbank.facts import VolumeFacts
 LEFT_OUT_TAG = "cinderbank.io/properties-left-out"
 """Tag of a backup: names the metadata and image properties that did not fit."""
 NOT_BACKED_UP, NOT_RESTORED = "PropertiesNotBackedUp", "PropertiesNotRestored"
+REFUSED = "PropertiesRefused"
+"""The part of `NOT_RESTORED` that was not left out on purpose."""
 
 MAX_VALUE_CHARACTERS = 4096
 """The longest value that bank format 1 allows. Cinder and Glance store image properties of 64 KiB."""
@@ -28,6 +30,11 @@ _SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
 
 def is_restored_property(key: str) -> bool:
     return bool(_SETTABLE.fullmatch(key)) and not NEVER_RESTORED_KEYS.match(key)
+
+
+def is_invalid_property(key: str) -> bool:
+    """Return True for a property that belongs on a restored volume, but whose key Cinder rejects."""
+    return not _SETTABLE.fullmatch(key) and not NEVER_RESTORED_KEYS.match(key)
 
 
 def trim_properties(volume: VolumeFacts) -> tuple[VolumeFacts, dict[str, str]]:

@@ -41,6 +41,7 @@ from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import new_object, title
 from cinderbank.client.dry_runs import RestoreCheck, read_check
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
+from cinderbank.client.restore.losses import refused_properties
 from cinderbank.client.restore.volume_target import VolumePlan
 from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts
@@ -337,7 +338,11 @@ def _run_and_report(
         is_interrupted = _run_with_progress(site, runs, arguments.timeout or math.inf)
         # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
         results = [run for run in runs if run not in begun.outdated or run.state.outcome is None]
-        code = report_results([run.raw for run in results], arguments.output, {**skipped, **(problems or {})})
+        objects = [run.raw for run in results]
+        losses = refused_properties(objects, is_accepted=arguments.allow_incomplete)
+        code = report_results(objects, arguments.output, {**skipped, **(problems or {}), **losses})
+        if losses:
+            code = FAILED
         # Until all runs have an outcome, a repeated command must find the volumes that are already restored.
         is_decided = all(run.state.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])

@@ -16,6 +16,7 @@ class FollowOptions(ClusterOptions, ConfirmOptions, OutputOptions):
     wait: bool = False
     timeout: float | None = None
     """In seconds."""
+    allow_incomplete: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

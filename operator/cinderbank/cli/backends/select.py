@@ -28,6 +28,11 @@ def _parse_seconds(given: str) -> float:
 
 
 WAIT = Option("-w", "--wait", action="store_true", help="show progress until the work finishes or needs attention")
+ALLOW_INCOMPLETE = Option(
+    "--allow-incomplete",
+    action="store_true",
+    help="accept that the cloud refuses properties of a restored volume, instead of exiting with 1",
+)
 TIMEOUT = Option("--timeout", type=_parse_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
 BANK = Option(
     "--bank",

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 
 from cinderbank.cli.backends.in_cluster import FIRST_STATUS_TIMEOUT_SECONDS, IDLE_TIMEOUT_SECONDS
-from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE, TIMEOUT, WAIT, request_of
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
@@ -19,7 +19,7 @@ from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.restore.shared_options import MAPPING_OPTIONS
-from cinderbank.client.advice import explain_reason
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.granting import grant_target
 from cinderbank.client.move.marks import unmark
@@ -29,6 +29,7 @@ from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest
 from cinderbank.client.move.site_watch import SiteWatch
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces, problem_of
+from cinderbank.client.restore.losses import refused_properties
 from cinderbank.errors import CinderbankError, InvalidSpec, format_count
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.objects import Raw
@@ -57,6 +58,7 @@ _SETTABLE_FIELDS = ("transport", "timeouts", "retryLimit")
         "--standby", choices=("auto", "never"), help="auto takes standby volumes (default), never leaves them alone"
     ),
     Option("--no-delta", action="store_true", help="download all data instead of cloning the target's old volumes"),
+    ALLOW_INCOMPLETE,
     pair_option("--set", "FIELD=VALUE", "set transport, timeouts or retryLimit of the restores"),
     Option("--bank", metavar="NAME", help="name of the BackupBank at the source (default: the only one, or main)"),
     CONFIRMATION,
@@ -172,8 +174,11 @@ def _carry_out(plan: MovePlan, arguments: MoveOptions) -> int:
     code = _follow(moves, [each.run() for each in moves], watches, arguments.timeout)
     if code == OK:  # one namespace may have ended hours before the last
         code = _follow([], [each.check_again() for each in moves if each.is_completed], watches, None)
-    report.print_results(plan, moves, arguments)
-    return code or (FAILED if any(each.problem for each in moves) else OK)
+    losses: dict[str, ObjectProblem] = {}
+    for namespace_move in moves:
+        losses |= refused_properties(namespace_move.objects, is_accepted=arguments.allow_incomplete)
+    report.print_results(plan, moves, losses, arguments)
+    return code or (FAILED if losses or any(each.problem for each in moves) else OK)
 
 
 def _watch_sites(plan: MovePlan) -> list[SiteWatch]:

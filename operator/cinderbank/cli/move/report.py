@@ -100,7 +100,9 @@ def print_refusal(plan: MovePlan, given_up: Sequence[NamespaceMove], arguments: 
     say("Nothing was moved.")
 
 
-def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: MoveOptions) -> None:
+def print_results(
+    plan: MovePlan, moves: Sequence[NamespaceMove], losses: Mapping[str, ObjectProblem], arguments: MoveOptions
+) -> None:
     """Print the moved PVCs to stdout, and the next steps to stderr. The last lines name what has not moved."""
     moved = [each for each in moves if each.is_completed and not each.problem]
     unfinished = [each for each in moves if not each.is_completed and not each.problem]
@@ -110,12 +112,14 @@ def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: Mov
         rows += _result_rows(each)
     if arguments.output == "json":
         fields = {"items": rows, "unfinished": [each.plan.namespace for each in unfinished]}
-        print_json(fields | _summary(plan, problems, arguments))
+        print_json(fields | _summary(plan, {**problems, **losses}, arguments))
     else:
         print_table("namespace claim state snapshotAt backupID volumeID retained", rows)
     sys.stdout.flush()
     for each in moved:
         print_labeled(_next_steps(each), sys.stderr)
+    for name, loss in losses.items():
+        print_labeled([("Incomplete:", name), *problem_lines(loss)], sys.stderr)
     if any(each.has_unchecked_volumes for each in moved):
         say(f"Warning: at {arguments.to}, {VOLUMES_UNCHECKED}.")
     if moved:

@@ -29,7 +29,6 @@ class RestoreOptions(NewVolumeOptions):
     exclude_namespace: list[str]
 
     server: list[str]
-    allow_incomplete: bool
     create_server: bool
     start_stopped: bool
     skip_stopped: bool
@@ -77,7 +76,6 @@ class RestoreOptions(NewVolumeOptions):
             raise InvalidSpec(f"{option} needs --create-server")
         if not self.server:
             only_for_servers = {
-                "--allow-incomplete": self.allow_incomplete and not (self.all_volumes or self.all_pvcs),
                 "--create-server": self.create_server,
                 "--skip-outdated": self.skip_outdated,
                 "--flavor": self.flavor,

@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -16,7 +16,7 @@ from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.cli.restore.options import RestoreOptions
 from cinderbank.cli.restore.recovery_duration import PlanDuration, duration_with_own_banks
 from cinderbank.cli.restore.recovery_progress import RecoveryProgress
-from cinderbank.client.advice import has_failed, has_succeeded, is_stalled
+from cinderbank.client.advice import ObjectProblem, has_failed, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc import recovery_order, stalled_restores
@@ -26,6 +26,7 @@ from cinderbank.client.pvc.recovery import plan_recovery
 from cinderbank.client.pvc.recovery_plan import NamespacePlan, RecoveryPlan, assess_readiness, with_readiness_problems
 from cinderbank.client.pvc.recovery_restores import RecoveryRestores
 from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED, lost_reservations
+from cinderbank.client.restore.losses import refused_properties
 from cinderbank.client.restore.planner import start_restores
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
@@ -240,7 +241,8 @@ class Recovery:
         plan = self._plan
         parts = {name: replace(part, running=self._of_part(part)) for name, part in plan.namespaces.items()}
         readiness = assess_readiness(parts, request)
-        self._print_restores(parts.values())
+        losses = refused_properties(self._restores.values(), is_accepted=self._arguments.allow_incomplete)
+        self._print_restores(parts.values(), losses)
         if not is_settled:
             say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
             if self._waits:
@@ -265,16 +267,16 @@ class Recovery:
             )
         scope = " This applies only to the PVCs that you named." if request.pvc else ""
         say(f"Every volume is reserved for its PVC, or bound to it. {readiness.verdict()}{scope}")
-        return FAILED if readiness.problems else OK
+        return FAILED if readiness.problems or losses else OK
 
-    def _print_restores(self, parts: Iterable[NamespacePlan]) -> None:
+    def _print_restores(self, parts: Iterable[NamespacePlan], losses: Mapping[str, ObjectProblem]) -> None:
         restores: list[Raw] = []
         left_out: list[str] = []
         for part in parts:
             restores += part.running.values()
             left_out += part.left_out
-        if self._waits or any(map(is_stalled, restores)):
-            report_results(restores, self._arguments.output)
+        if self._waits or losses or any(map(is_stalled, restores)):
+            report_results(restores, self._arguments.output, losses)
         elif self._arguments.output == "json":
             print_json({"items": restores})
         elif restores:

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Self
 
 from cinderbank.cli.backends.in_cluster import OperatorBackend
-from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE, TIMEOUT, WAIT, request_of
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, not_empty, options
@@ -98,6 +98,7 @@ class RollbackOptions(NewVolumeOptions):
     Option("--mixed-runs", action="store_true", help="use the newest backup of each PVC, even from different runs"),
     Option("--to-pvc", type=not_empty, metavar="NAME", help="replace the volume of this PVC, from a backup of --pvc"),
     *VOLUME_OPTIONS,
+    ALLOW_INCOMPLETE,
     *MAPPING_OPTIONS,
     CONFIRMATION,
     SET,

@@ -176,3 +176,14 @@ def test_the_first_key_of_a_used_bank_says_what_follows(run, s3):
     assert "they stay unencrypted" in run("bank key add a.key --dry-run").err
     assert s3.store.objects == before
     assert "they stay unencrypted" in run("bank key add a.key").err
+
+
+def test_a_restore_fails_for_an_image_property_that_cinder_rejects(run, cloud):
+    [source] = cloud.things["volumes"].values()
+    source["volume_image_metadata"] = {"owner@team": "me"}
+    run("backup v0")
+    result = json.loads(run("restore v0 --name copy --yes -o json", 1).out)
+    assert [each["status"]["phase"] for each in result["items"]] == ["Completed"]
+    [problem] = result["problems"]
+    assert problem["reason"] == "PropertiesRefused" and "owner@team" in problem["message"]
+    run("restore v0 --name other --yes --allow-incomplete")
