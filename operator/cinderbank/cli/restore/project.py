@@ -23,7 +23,7 @@ from cinderbank.cli.servers import (
     print_server_plan,
     server_options,
 )
-from cinderbank.client.advice import explain_reason, is_ready, is_stalled
+from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready, is_stalled
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
 from cinderbank.client.restore.losses import refused_properties
@@ -144,7 +144,7 @@ def _run(backend: Backend, plan: ProjectPlan, state: ProjectState, request: Serv
     # Otherwise the record of a restore whose volume was deleted would stand in for the new restore.
     backend.release_restores(list(filter(state.has_lost_volume, state.runs)))
     runs = backend.run_restores(plan.restores(last=False))
-    servers = _finish_servers(backend, plan, runs, request)
+    servers, losses = _finish_servers(backend, plan, runs, request)
     last = plan.restores(last=True)
     if all(map(has_outcome, runs)):  # a restore that still waits may need the quota
         runs += backend.run_restores(last)
@@ -153,6 +153,7 @@ def _run(backend: Backend, plan: ProjectPlan, state: ProjectState, request: Serv
 
     failed = [each for each in servers if each.action is ServerAction.NOT_POSSIBLE]
     problems = {**plan.table.problems, **{it.label: explain_reason(SERVER_NOT_RESTORED, it.message) for it in failed}}
+    problems |= losses
     problems |= refused_properties(runs, is_accepted=request.allow_incomplete)
     rows = list(map(_server_row, servers))
     code = report_results(runs, output, problems, {"servers": rows, "alreadyRestored": _reused_rows(plan)})
@@ -169,8 +170,9 @@ def _run(backend: Backend, plan: ProjectPlan, state: ProjectState, request: Serv
 
 def _finish_servers(
     backend: Backend, plan: ProjectPlan, runs: Sequence[Raw], request: ServerRequest
-) -> list[ServerStep]:
-    """Create each server that has all its volumes, or print its command. Return what has become of all servers."""
+) -> tuple[list[ServerStep], dict[str, ObjectProblem]]:
+    """Create each server that has all its volumes, or print its command. Return what has become of all servers, and
+    what the created ones lack, by label."""
     volume_ids: dict[str, str] = {row["backupID"]: row["volumeID"] for row in _reused_rows(plan)}
     for raw in filter(is_ready, runs):
         volume_ids[backup_id_of(raw)] = VolumeRestore(raw).status.created_volume_id or ""
@@ -189,11 +191,14 @@ def _finish_servers(
     stopped = [each.server_set for each in plan.servers if each.action is ServerAction.STOPPED]
     postponed = [each.server_set for each in steps.values() if each.is_problem and each.server_set not in stopped]
     results = build_servers(backend.cloud, [*orders.values()], options, stopped=stopped, postponed=postponed)
+    losses = {}
     for label, built in zip(orders, results, strict=True):
         steps[label] = _after_build(steps[label], built)
+        if built.loss and not request.allow_incomplete:
+            losses[label] = built.loss
         if steps[label].is_named and not built.is_up and not orders[label].started_id:
             print_remedy(orders[label], options)
-    return list(steps.values())
+    return list(steps.values()), losses
 
 
 def _after_build(step: ServerStep, built: BuildResult) -> ServerStep:

@@ -244,6 +244,21 @@ class ServerBuilder:
             say(f"Warning: server {plan.original.name}: {each}.")
         return changes
 
+    def ports_without_groups(self, plan: ServerPlan, server_id: str) -> list[str]:
+        """Return the labels of the built server's ports whose groups are unknown, and that nobody has given any since."""
+        unknown = [index for index, port in enumerate(plan.ports) if port.has_unknown_groups]
+        if not unknown or not plan.original.security_groups:
+            return []
+        attached: Sequence[PortFacts] = ()
+        with suppress(CinderbankError):  # nothing then shows that the ports were completed
+            attached = self._neutron.ports(device_id=server_id)
+        labels = []
+        for index in unknown:
+            found = _find_port(plan, index, attached)
+            if found is None or _has_only_planned_settings(found.settings, plan.ports[index]):
+                labels.append(plan.port_label(index))
+        return labels
+
     def clean_up(self, plan: ServerPlan, say: Say) -> None:
         """Delete the marked ports that no server has, also those of an earlier command with other options."""
         try:
@@ -275,13 +290,19 @@ def _report_kept(port_ids: Sequence[str], say: Say) -> None:
 
 def _remaining_steps(plan: ServerPlan, attached: Sequence[PortFacts]) -> Iterator[str]:
     for index, port in enumerate(plan.ports):
-        network_id = port.found_network.id if port.found_network else None
-        on_network = [each for each in attached if each.settings.network_id == network_id]
-        found = [each for each in on_network if each.name == plan.port_name(index)] or on_network
+        found = _find_port(plan, index, attached)
         # If the port has more than the plan gives it, an earlier command or the user has completed it.
-        if len(found) == 1 and _has_only_planned_settings(found[0].settings, port):
-            steps = [each.format(found[0].id) for each in port.warnings if each.set_options]
+        if found and _has_only_planned_settings(found.settings, port):
+            steps = [each.format(found.id) for each in port.warnings if each.set_options]
             yield from (f"{plan.port_label(index)}: {each}" for each in steps)
+
+
+def _find_port(plan: ServerPlan, index: int, attached: Sequence[PortFacts]) -> PortFacts | None:
+    network = plan.ports[index].found_network
+    network_id = network.id if network else None
+    on_network = [each for each in attached if each.settings.network_id == network_id]
+    found = [each for each in on_network if each.name == plan.port_name(index)] or on_network
+    return found[0] if len(found) == 1 else None
 
 
 def _has_only_planned_settings(settings: PortSettings, port: PlannedPort) -> bool:

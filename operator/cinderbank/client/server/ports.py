@@ -14,6 +14,7 @@ from cinderbank.openstack.neutron import Network, Subnet
 from cinderbank.openstack.server_creation import address_pair_option
 
 DEFAULT_GROUP = "default"
+_ADD_GROUP = "--security-group=GROUP"
 _ONLY_OWNER = "only the network's owner or an administrator may"
 
 
@@ -64,6 +65,11 @@ class PlannedPort:
         return replace(self, warnings=(*self.warnings, PortWarning(text, set_options)))
 
     @property
+    def has_unknown_groups(self) -> bool:
+        """True if it gets no security groups, because nothing shows which of its server's groups it should have."""
+        return any(_ADD_GROUP in each.set_options for each in self.warnings)
+
+    @property
     def explicit_port_security(self) -> bool | None:
         """The value that its creation must set, if any."""
         if self.found_network:
@@ -108,7 +114,7 @@ def _as_stored(port: Port, server: ServerDescription, options: PortOptions) -> P
         return PlannedPort(network, groups)
     return PlannedPort(network).warning(
         f"it gets no security groups, because it is unknown which of {', '.join(groups)} it had. Add each of its own",
-        "--security-group=GROUP",
+        _ADD_GROUP,
     )
 
 
@@ -139,7 +145,7 @@ def _without_original(network: str, originals: Sequence[PlannedPort]) -> Planned
     return PlannedPort(network, is_filtered=may_replace_filtered or None).warning(
         "it gets no security groups, because --network does not show which port it replaces. Give --security-group,"
         " use --map-network, or add them later",
-        "--security-group=GROUP",
+        _ADD_GROUP,
     )
 
 

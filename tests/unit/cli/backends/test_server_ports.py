@@ -55,8 +55,35 @@ def test_the_disks_are_backed_up_without_neutron(nova, shop):
     nova.rule = lambda request: Answer(503) if request.path.startswith("/network") else None
     assert re.search("Warning: .*shop.*security groups", command(BACK_UP)[1])
     nova.rule = lambda request: None
-    assert re.search("Warning: .*openstack port set", command(RESTORE)[1])
+    assert re.search("Warning: .*openstack port set", command(RESTORE, 1)[1])
     assert newest_wiring(nova) == [("wan", []), ("lan", [])]
+    nova.delete([*nova.servers][-1])
+    command(f"{RESTORE} --allow-incomplete")
+
+
+def test_a_project_is_not_restored_until_its_ports_have_groups(nova, shop):
+    nova.rule = lambda request: Answer(503) if request.path.startswith("/network") else None
+    command(BACK_UP)
+    nova.rule = lambda request: None
+    nova.delete(shop["id"])
+    restore = "restore --server '*' --create-server --yes --bank ./bank -o json"
+    for _ in range(2):
+        result = json.loads(command(restore, 1)[0])
+        assert [each["reason"] for each in result["problems"]] == ["SecurityGroupsLeftOut"]
+    [server_id] = nova.servers
+    command(f"{restore} --allow-incomplete")
+    for port in nova.ports_of(server_id):
+        nova.neutron.ports[port["id"]]["security_groups"] = [next(iter(nova.neutron.groups))]
+    command(restore)
+    assert [*nova.servers] == [server_id]
+
+
+def test_a_group_that_the_site_lacks_stops_the_restore(nova, shop):
+    command(BACK_UP)
+    for group in nova.neutron.groups.values():
+        group["name"] = group["name"].replace("web", "http")
+    assert "'web'" in command(RESTORE, 64)[1]
+    assert [*nova.servers] == [shop["id"]]
 
 
 @pytest.mark.sweep
@@ -94,7 +121,7 @@ def test_version_0_5_0_and_this_one_restore_the_servers_of_each_other(nova, shop
 
     nova.delete([*nova.servers][-1])
     released(BACK_UP)
-    assert "openstack port set" in command(RESTORE)[1]
+    assert "openstack port set" in command(RESTORE, 1)[1]
     assert newest_wiring(nova) == [("wan", []), ("lan", [])]
 
 
