@@ -68,7 +68,7 @@ WITHOUT_TEST_ENV = {
     "watch": pytest("tests/unit/kube/test_watch.py"),
 }
 SIDE_BY_SIDE = {
-    "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
+    "two-sites": pytest("-s", "tests/e2e/test_concurrent_sites_soak.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "rough-store": pytest("-s", "tests/e2e/test_rough_store.py"),
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),

@@ -7,7 +7,14 @@ from cinderbank.runs.state import Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, crash_points, run
 from tests.crash.test_backup import assert_no_leftovers
-from tests.crash.test_transport import VMDK, assert_committed, assert_refused, reasons, state_of, with_earlier
+from tests.crash.test_image_format_fallback import (
+    VMDK,
+    assert_committed,
+    assert_refused,
+    reasons,
+    state_of,
+    with_earlier,
+)
 from tests.sweeps import sample_and_all
 from tests.tables import for_each_row
 

@@ -14,7 +14,7 @@ from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, crash_points, run
 from tests.crash.test_backup import assert_no_leftovers
-from tests.crash.test_transport import EARLIER, assert_committed, state_of, with_earlier
+from tests.crash.test_image_format_fallback import EARLIER, assert_committed, state_of, with_earlier
 from tests.sweeps import sample_and_all, sampled
 
 INNER_MIB = [512, *range(1024, (MAX_EXTENSION_GIB + 2) * 1024 + 1, 1024)]

@@ -34,7 +34,7 @@ from tests.fakes.quota import CINDER_DEFAULTS
 from tests.fakes.transfers import FakeTransfers
 from tests.fixtures.namespace import condition
 from tests.sweeps import sampled
-from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import BACKUP, NamespaceWithBackup
 
 SEEDS = 500 if os.environ.get("CINDERBANK_NIGHTLY") else 10
 

@@ -27,7 +27,7 @@ from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.transfers import FakeTransfers
 from tests.fixtures.namespace import condition
 from tests.sweeps import sample_and_all
-from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import BACKUP, NamespaceWithBackup
 
 NIGHTLY = bool(os.environ.get("CINDERBANK_NIGHTLY"))
 

@@ -25,7 +25,7 @@ from tests.fixtures.backed_up import back_up_image
 from tests.fixtures.operator_process import ROOT
 from tests.fixtures.required import missing
 from tests.unit.bank.data.test_round_trip import read_all
-from tests.unit.bank.test_upgrade import GOLDEN, Golden
+from tests.unit.bank.test_golden_banks import GOLDEN, Golden
 
 BANKS = sorted(
     str(each.parent.relative_to(GOLDEN)) for each in GOLDEN.glob("*/*/expected.json") if (each.parent / "bank").is_dir()

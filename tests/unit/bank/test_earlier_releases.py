@@ -18,7 +18,7 @@ from tests.fakes.stamped_volume import stamp_keys
 from tests.fixtures.releases import RELEASES, unpack
 from tests.golden import make_families, make_stamps
 from tests.golden.make_patches import make
-from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
+from tests.unit.bank.test_golden_banks import GOLDEN, Golden, numbered
 
 pytestmark = pytest.mark.nightly
 UNPATCHED, PATCHED = 0, (2, 9, 10, 11)

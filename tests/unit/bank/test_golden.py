@@ -19,8 +19,8 @@ from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
 from tests.fixtures.releases import RELEASES
 from tests.unit.bank.data.test_round_trip import read_all
+from tests.unit.bank.test_golden_banks import Golden
 from tests.unit.bank.test_independent_reader import restore
-from tests.unit.bank.test_upgrade import Golden
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = [

@@ -17,7 +17,7 @@ from tests.fakes.backups import SITE, bank_on, sample, write_chunks
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.many_backups import numbered_id
 from tests.fakes.s3_server import error, on
-from tests.unit.cli.backends.test_project import refuse_to_list, take_cell_down, volume_of
+from tests.unit.cli.backends.test_backup_of_a_project import refuse_to_list, take_cell_down, volume_of
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import ended
 from tests.unit.openstack.cloud import Answer

@@ -14,7 +14,7 @@ from cinderbank.jobs.memory_budget import LIMIT_VARIABLE, REQUEST_VARIABLE, read
 from cinderbank.jobs.processes import job_environment
 from cinderbank.transfer.pipeline import limits_for
 from tests.fakes.s3_server import serving
-from tests.unit.jobs.test_program import check_of
+from tests.unit.jobs.test_job_command import check_of
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import condition
-from tests.unit.controllers.context.test_orphans import BACKUP
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import BACKUP
 
 GREEN = {
     "type": "Ready",

@@ -19,7 +19,7 @@ from cinderbank.openstack.session import _bounded_http
 from cinderbank.stores.s3.signed_http import create_pool
 from cinderbank.system.tls import install_tls
 from tests.fakes.s3_server import serving
-from tests.unit.kube.test_session import KEY_TEXT, certificate
+from tests.unit.kube.test_credential_renewal import KEY_TEXT, certificate
 from tests.unit.stores.s3.test_tls import write_certificate
 
 

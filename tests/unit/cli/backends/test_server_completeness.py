@@ -13,7 +13,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.openstack.server_creation import ServerCreator
 from tests.fakes.compute_api import ComputeApi
 from tests.fakes.network_api import OTHER_PROJECT
-from tests.unit.cli.backends.test_project import take_cell_down
+from tests.unit.cli.backends.test_backup_of_a_project import take_cell_down
 from tests.unit.cli.backends.test_servers import command
 from tests.unit.openstack.cloud import Answer
 

@@ -29,7 +29,7 @@ from cinderbank.errors import (
 from tests.fakes import s3_server
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.s3_server import S3Server
-from tests.unit.transfer import test_escrow as escrowed
+from tests.unit.transfer import test_volume_key_escrow as escrowed
 
 CONTENT = sample("tzrszz", tail=77)
 PLACE = "endpoint: http://127.0.0.1:9\nbucket: bucket\n"

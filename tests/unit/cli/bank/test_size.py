@@ -14,7 +14,7 @@ from cinderbank.ports.jobs import GcEnded, GcRequest
 from cinderbank.text.size_format import format_binary_size
 from tests.fakes.backups import SITE
 from tests.golden.make_banks import Story
-from tests.unit.bank.test_upgrade import Golden
+from tests.unit.bank.test_golden_banks import Golden
 
 
 def size_of(store):

@@ -9,7 +9,7 @@ from cinderbank.lineage import RESTORED_BACKUP_ID
 from cinderbank.openstack.nova import ATTACHED_VOLUMES_KEY
 from tests.fakes.compute_api import ComputeApi
 from tests.unit.cli.forked import ended
-from tests.unit.cli.restore.test_project import actions, back_up, command, contents, lose, server
+from tests.unit.cli.restore.test_server_patterns import actions, back_up, command, contents, lose, server
 
 SERVERS = "--server '*'"
 RESTORE = f"restore {SERVERS} --create-server --yes"

@@ -34,7 +34,7 @@ from tests.fakes.backups import SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.copies import Pair, read_all
-from tests.unit.bank.test_upgrade import FIRST_TOMBSTONE
+from tests.unit.bank.test_golden_banks import FIRST_TOMBSTONE
 
 CONTENT = sample("trz")
 OLD, MIDDLE, NEW = (BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9X{digit}") for digit in "ABC")

@@ -20,7 +20,7 @@ from tests.crash.simulation import OLD
 from tests.fakes.bank import Session
 from tests.fakes.devices import FakeDevices
 from tests.fakes.transfers import FakeTransfers
-from tests.unit.controllers.context.test_orphans import VOLUME
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import VOLUME
 from tests.unit.controllers.runs.test_run_queue import SPEC, QueueingOperator
 
 SLOTS, VOLUMES = 8, 12

@@ -7,7 +7,12 @@ from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.runs.intents import LATE_SECONDS
-from tests.unit.controllers.context.test_orphans import BACKUP, NOTES, VOLUME, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import (
+    BACKUP,
+    NOTES,
+    VOLUME,
+    NamespaceWithBackup,
+)
 
 PATH = object_path(VOLUME_RESTORE, "team", "back")
 

@@ -16,7 +16,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.transfers import FakeTransfers
-from tests.unit.controllers.context.test_orphans import BACKUP, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import BACKUP, NamespaceWithBackup
 
 SPEC: Any = BACKUP["spec"]
 

@@ -15,7 +15,7 @@ from cinderbank.kube import jobs
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from tests.fixtures.namespace import condition
-from tests.unit.controllers.context.test_orphans import BACKUP, PATH, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import BACKUP, PATH, NamespaceWithBackup
 from tests.unit.jobs.test_processes import ACCESS
 from tests.unit.kube.test_jobs import JOB, KEY, PODS, REQUEST, KubeWithPodTemplate
 

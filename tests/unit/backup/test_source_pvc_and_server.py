@@ -11,7 +11,12 @@ from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PVC_TAG_PREFIX
 from tests.fakes.nova import FakeNova
-from tests.unit.controllers.context.test_orphans import BACKUP, PATH, VOLUME, NamespaceWithBackup
+from tests.unit.controllers.context.test_leftovers_of_deleted_namespaces import (
+    BACKUP,
+    PATH,
+    VOLUME,
+    NamespaceWithBackup,
+)
 from tests.unit.controllers.policy import test_reconciler as policies
 from tests.unit.policy.children import volume_id
 
