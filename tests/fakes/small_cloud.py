@@ -75,6 +75,9 @@ class SmallCloud(ScriptedCloud):
         if action == "os-extend":
             volume["size"] = asked["new_size"]
             return Answer(202)
+        if action == "os-set_image_metadata":
+            volume["volume_image_metadata"] = volume.get("volume_image_metadata", {}) | asked["metadata"]
+            return Answer(body={"metadata": volume["volume_image_metadata"]})
         return Answer(202, {action: {"image_id": self._upload(volume, asked)["id"], "status": "uploading"}})
 
     def _upload(self, volume: Mapping[str, Any], asked: Mapping[str, Any]) -> dict[str, Any]:
