@@ -28,7 +28,7 @@ from tests.simulation.support.team import DISKS, PODS, SITE
 def back_up_by_command(life):
     disk = life.any_disk()
     known_as = f"--pvc={disk.name}" if disk.app == "db" else disk.name
-    done = life.succeeds("backup", life.rng.choice((known_as, disk.volume.id)))
+    done = life.succeeds("backup", life.rng.choice((known_as, disk.volume.id)), "--set=hooks=[]")
     if life.rng.random() < 0.2:
         life.site.run(life.rng.uniform(0, 6))
         life.succeeds("cancel", done.out.strip())
