@@ -27,6 +27,7 @@ from tests.bench.cluster_site import (
     STORAGE_CLASS,
     Case,
     MeasuredCluster,
+    compared_rounds,
     namespace_counts,
     run_selected,
 )
@@ -35,7 +36,6 @@ from tests.fixtures.namespace import Object, condition
 from tests.independent_reader.read_bank import Bank
 
 QUICK_PVC_COUNTS = (3, 30)
-COMPARED_ROUNDS = 3
 """On a shared machine, the CPU time for the same work varies by a quarter from one run to the next."""
 IDLE_SECONDS = 620.0
 """Catalog syncs, idle policies and the list of all objects have intervals of ten minutes."""
@@ -52,7 +52,7 @@ def _compare_versions(bench: Bench) -> None:
     case = Case(names.COMPARED.format(count), count)
     versions = (baseline(), CURRENT)
     bench.drop(case.name)
-    for number in range(1 if bench.options.quick else COMPARED_ROUNDS):
+    for number in compared_rounds(bench):
         for version in versions:
             with ExitStack() as opened:
                 ClusterWithPvcs(bench, opened, version, case).measure_first_run(number)

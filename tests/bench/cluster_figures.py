@@ -115,11 +115,11 @@ OF_ONE_RUN = {
 }
 
 _RECOVERY = _step(names.RECOVERY, SMALL)
-_BASELINE_RECOVERY = _RECOVERY._replace(tool=names.BASELINE)
+_BASELINE_RECOVERY = _RECOVERY._replace(tool=names.LAST_RELEASE)
 _LARGE_RECOVERY = _step(names.RECOVERY, LARGE)
 RECOVERY = {
-    "recovery_vs_0_5_0": _ratio(_seconds, _BASELINE_RECOVERY, _RECOVERY),
-    "recovery_kubernetes_requests_times_0_5_0": _ratio(_all_kubernetes_requests, _RECOVERY, _BASELINE_RECOVERY),
+    "recovery_vs_0_6_0": _ratio(_seconds, _BASELINE_RECOVERY, _RECOVERY),
+    "recovery_kubernetes_requests_times_0_6_0": _ratio(_all_kubernetes_requests, _RECOVERY, _BASELINE_RECOVERY),
     "recovery_idle_kubernetes_requests_per_pvc": _per_pvc(_all_kubernetes_requests, names.AT_REST, SMALL),
     "recovery_cinder_requests_per_pvc": _per_pvc(partial(_counted, names.CINDER), names.RECOVERY, SMALL),
     "recovery_total_cpu_200_times_20": _ratio(_cpu_seconds, _LARGE_RECOVERY, _RECOVERY),

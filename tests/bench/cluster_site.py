@@ -43,6 +43,7 @@ from tests.unit.policy.children import volume_id
 
 QUICK_SIZES = (2, 6)
 QUICK_IDLE_SECONDS = 10.0
+COMPARED_ROUNDS = 3
 STALL_SECONDS = 900.0
 """A step fails after this time without progress. It is longer than the retry interval of a queued backup."""
 PROGRESS_SECONDS = 30.0
@@ -79,6 +80,11 @@ class Case:
 def namespace_counts(bench: Bench) -> tuple[int, ...]:
     """Return the sizes to measure, beginning with the smallest."""
     return bench.options.namespaces or (QUICK_SIZES if bench.options.quick else names.CLUSTER_SIZES)
+
+
+def compared_rounds(bench: Bench) -> range:
+    """Return the rounds in which two versions alternate."""
+    return range(1 if bench.options.quick else COMPARED_ROUNDS)
 
 
 def run_selected(bench: Bench, groups: dict[str, Callable[[], None]]) -> None:

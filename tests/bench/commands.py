@@ -25,10 +25,9 @@ from tests.bench.fleet import in_turn
 from tests.bench.local_store import LocalStore, local_store
 from tests.bench.measurement import Measurement
 from tests.bench.relay import Line, relay
-from tests.bench.versions import CURRENT, Version, unpacked
+from tests.bench.versions import CURRENT, Version, last_release
 
 LINE = Line(round_trip_seconds=0.030, window_bytes=2 * inputs.MIB)
-RELEASE_COMMIT = "eb1d62bc"
 CLONE_COUNT = 6
 READ_BACK_DAYS = 30
 
@@ -111,7 +110,7 @@ def run(bench: Bench, _stage: object) -> None:
     seed = bench.choose_seed()
     imports.install_tools(bench)
     sizes = QUICK_SIZES if bench.options.quick else FULL_SIZES
-    release = unpacked(named.RELEASE, RELEASE_COMMIT)
+    release = last_release()
     bench.keep(lambda _: True)
     errors = []
     for section, (measure, cases) in SECTIONS.items():

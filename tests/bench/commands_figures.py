@@ -112,13 +112,13 @@ def _read_back_percent(rows: Rows) -> float | str:
 
 _WITHOUT_READ_BACK = Step(named.import_of(named.UNCHANGED), names.OWN, named.NEXT_DAY)
 _WITH_READ_BACK = _WITHOUT_READ_BACK._replace(tool=named.OWN_WITH_READ_BACK)
-_DISKS_VS_RELEASE = _each_command(named.RELEASE, "0_6_0", _DISKS, named.DISK_ACTIONS)
-_HISTORIES_VS_RELEASE = _each_command(named.RELEASE, "0_6_0", _HISTORIES, named.HISTORY_ACTIONS)
+_DISKS_VS_RELEASE = _each_command(names.LAST_RELEASE, "0_6_0", _DISKS, named.DISK_ACTIONS)
+_HISTORIES_VS_RELEASE = _each_command(names.LAST_RELEASE, "0_6_0", _HISTORIES, named.HISTORY_ACTIONS)
 _COSTS = {"seconds": seconds, "cpu": cpu_seconds, "requests": requests}
 
 SUMMARY: dict[str, Figure] = {
     "copy_unchanged_fetched_vs_0_6_0": _versus(
-        named.RELEASE, named.copy_of(named.UNCHANGED), named.LARGE_DISK, fetched_bytes
+        names.LAST_RELEASE, named.copy_of(named.UNCHANGED), named.LARGE_DISK, fetched_bytes
     ),
     "copy_rewritten_moved_vs_restic": _versus(
         names.RESTIC, named.copy_of(named.REWRITTEN), named.LARGE_DISK, moved_bytes
@@ -126,10 +126,10 @@ SUMMARY: dict[str, Figure] = {
     "copy_scattered_moved_vs_restic": _versus(
         names.RESTIC, named.copy_of(named.SCATTERED), named.LARGE_DISK, moved_bytes
     ),
-    "list_vs_0_6_0": _versus(named.RELEASE, named.LIST, named.MANY_BACKUPS),
-    "stats_vs_0_6_0": _versus(named.RELEASE, named.STATS, named.MANY_BACKUPS),
-    "prune_vs_0_6_0": _versus(named.RELEASE, named.PRUNE, named.MANY_BACKUPS),
-    "startup_vs_0_6_0": _versus(named.RELEASE, named.LIST, named.STARTUP, cpu_seconds),
+    "list_vs_0_6_0": _versus(names.LAST_RELEASE, named.LIST, named.MANY_BACKUPS),
+    "stats_vs_0_6_0": _versus(names.LAST_RELEASE, named.STATS, named.MANY_BACKUPS),
+    "prune_vs_0_6_0": _versus(names.LAST_RELEASE, named.PRUNE, named.MANY_BACKUPS),
+    "startup_vs_0_6_0": _versus(names.LAST_RELEASE, named.LIST, named.STARTUP, cpu_seconds),
     "startup_vs_restic": _versus(names.RESTIC, named.LIST, named.STARTUP, cpu_seconds),
     "startup_vs_borg": _versus(names.BORG, named.LIST, named.STARTUP, cpu_seconds),
     "full_check_vs_restic": _versus(names.RESTIC, named.check_of("full"), named.LARGE_DISK),

@@ -1,11 +1,10 @@
 """The names under which part `commands` stores its results, and which tool runs what."""
 
-from tests.bench.names import BORG, RESTIC
+from tests.bench.names import BORG, LAST_RELEASE, RESTIC
 
-RELEASE = "cinderbank 0.6.0"
 OWN_IN_DIRECTORY = "cinderbank, directory"
 OWN_WITH_READ_BACK = "cinderbank, with read-back"
-"""The tools, beside `names.OWN`, `names.RESTIC` and `names.BORG`."""
+"""The tools, beside `names.OWN`, `names.LAST_RELEASE`, `names.RESTIC` and `names.BORG`."""
 
 SMALL_DISK = "small disk"
 LARGE_DISK = "large disk"
@@ -89,7 +88,7 @@ def is_measured(action: str, tool: str, case: str) -> bool:
         other_days = set(DAYS.values()) - set(DAYS_OF[case])
         if action in (*map(import_of, other_days), *map(copy_of, other_days)):
             return False
-    if tool == RELEASE and case in _RELEASE_ACTIONS:
+    if tool == LAST_RELEASE and case in _RELEASE_ACTIONS:
         return action in _RELEASE_ACTIONS[case]
     if tool in (OWN_IN_DIRECTORY, BORG):
         borg_lacks = (check_of("manifest"), check_of(LEVELS["sample"]), *map(copy_of, DAYS.values()))

@@ -14,9 +14,9 @@ from shlex import quote
 from typing import Any
 
 from tests.bench import disk_tools, names, shell
-from tests.bench.commands_names import RELEASE
 from tests.bench.local_store import LocalStore
 from tests.bench.machine import SHA_INSTRUCTIONS, describe
+from tests.bench.names import LAST_RELEASE
 from tests.bench.versions import Version
 from tests.environment import conda
 from tests.environment.paths import cache
@@ -104,7 +104,7 @@ class Cinderbank(Tool):
             if store:
                 place = {"endpoint": store.endpoint, "bucket": BUCKET, "prefix": f"{self.prefix}/{bank}"}
             settings = {**place, "site": SITE, "keyFiles": [f"{bank}.key"]}
-            if version.tool != RELEASE:  # which has no read-back
+            if version.tool != LAST_RELEASE:  # which has no read-back
                 settings["readBackDays"] = read_back_days
             (self.folder / f"{bank}.yaml").write_text(json.dumps(settings))
             (self.folder / f"{bank}.key").touch(mode=0o600)

@@ -32,6 +32,7 @@ RELOAD, OTHER_LIST, SEARCH, CHANGE = (
 
 OWN = "cinderbank"
 BASELINE = "cinderbank 0.5.0"
+LAST_RELEASE = "cinderbank 0.6.0"
 OWN_GLANCE = "cinderbank, Glance"
 """Part `peers`, where OWN is `transport: Device`."""
 OWN_ENCRYPTED = "cinderbank, encrypted"

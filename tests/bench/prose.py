@@ -228,6 +228,7 @@ to OpenStack and S3 include those of the CLI.
 
 {costs}
 
+With 20 namespaces, version 0.6.0 takes {recovery_vs_0_6_0} times as long.
 From 20 to 200 namespaces, the CPU time grows by a factor of {recovery_cpu_200_times_20}.
 """,
     "search": """

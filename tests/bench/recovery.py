@@ -1,7 +1,7 @@
 """Part `recovery`: measures the restore of all PVCs of a ClusterBackupBank into an empty cluster.
 
-It has the servers of part `cluster`, and is profiled in the same way. `--only small` runs the smallest size with both
-versions, and `--only large` the largest without the baseline. prose.py has the method.
+It has the servers of part `cluster`, and is profiled in the same way. `--only small` runs the smallest size beside
+the last release, and `--only large` the largest. prose.py has the method.
 """
 
 import os
@@ -10,6 +10,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
+from itertools import product
 
 from cinderbank.kube.paths import persistent_volume_path
 from tests.bench import names, recovery_bank
@@ -23,10 +24,11 @@ from tests.bench.cluster_site import (
     MeasuredCluster,
     Pvc,
     StepProgress,
+    compared_rounds,
     namespace_counts,
     run_selected,
 )
-from tests.bench.versions import CURRENT, Version, baseline
+from tests.bench.versions import CURRENT, Version, last_release
 from tests.fixtures.cloud import until
 from tests.fixtures.namespace import Object, condition
 
@@ -39,28 +41,30 @@ POLL_SECONDS = 0.1
 
 
 def run(bench: Bench, _stage: object) -> None:
-    """Measure each case once. Nothing runs beside the idle minutes, whose CPU time is part of a figure."""
+    """Nothing runs beside the idle minutes, whose CPU time is part of a figure."""
     counts = namespace_counts(bench)
+    small = Case.of_namespaces(counts[0])
+    large = Case.of_namespaces(counts[-1])
     groups = {
-        names.SMALL: lambda: _measure(bench, Case.of_namespaces(counts[0]), [baseline(), CURRENT]),
-        names.LARGE: lambda: _measure(bench, Case.of_namespaces(counts[-1]), [CURRENT]),
+        names.SMALL: lambda: _measure(bench, small, [last_release(), CURRENT], compared_rounds(bench)),
+        names.LARGE: lambda: _measure(bench, large, [CURRENT], range(1)),
     }
     if len(counts) == 1 and bench.options.wants(names.SMALL):
         del groups[names.LARGE]
     run_selected(bench, groups)
 
 
-def _measure(bench: Bench, case: Case, versions: Sequence[Version]) -> None:
+def _measure(bench: Bench, case: Case, versions: Sequence[Version], rounds: range) -> None:
     bench.drop(case.name)
-    for version in versions:
+    for number, version in product(rounds, versions):
         with ExitStack() as opened:
             site = MeasuredRecoveryCluster(bench, opened, version, case)
             site.prepare()
-            with site.measure(names.RECOVERY) as stages:
+            with site.measure(names.RECOVERY, round_number=number) as stages:
                 stages.update(site.recover())
             bench.confirm(site.verify)
             bench.save()
-            if version is CURRENT:  # no figure needs the idle minutes of the baseline
+            if version is CURRENT and number == rounds[-1]:  # the figures need the idle minutes only once
                 site.measure_idle(QUICK_IDLE_SECONDS if bench.options.quick else IDLE_SECONDS)
 
 

@@ -329,7 +329,7 @@ def _compared_commands(
 
 def _commands(rows: Rows) -> Blanks:
     def in_store(case: str) -> list[_Comparison]:
-        return [_Comparison("0.6.0", commands_names.RELEASE, case), _Comparison("restic", names.RESTIC, case)]
+        return [_Comparison("0.6.0", names.LAST_RELEASE, case), _Comparison("restic", names.RESTIC, case)]
 
     def with_size(column: _Comparison) -> _Comparison:
         return column._replace(title=f"{column.title}, {_size_of(rows, column.case)}")
@@ -411,9 +411,8 @@ def _cluster(rows: Rows) -> Blanks:
 
 
 def _recovery(rows: Rows) -> Blanks:
-    recoveries = [
-        replace(row, action=row.case) for row in rows if (row.action, row.tool) == (names.RECOVERY, names.OWN)
-    ]
+    own = [row for row in rows if (row.action, row.tool) == (names.RECOVERY, names.OWN)]
+    recoveries = [replace(row, action=row.case) for row in cluster_figures.median_rounds(own)]
     return {"costs": _costs(recoveries, names.SERVICES, names.RECOVERY), **_by_name(rows, cluster_figures.RECOVERY)}
 
 

@@ -11,6 +11,7 @@ from tests.environment.paths import CLONE
 from tests.fixtures import releases
 
 BASELINE_COMMIT = "3eb6abe2"
+LAST_RELEASE_COMMIT = "eb1d62bc"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,11 @@ CURRENT = Version(names.OWN, CLONE)
 def baseline() -> Version:
     """Return release 0.5.0."""
     return unpacked(names.BASELINE, BASELINE_COMMIT)
+
+
+def last_release() -> Version:
+    """Return release 0.6.0."""
+    return unpacked(names.LAST_RELEASE, LAST_RELEASE_COMMIT)
 
 
 def unpacked(tool: str, commit: str) -> Version:

@@ -24,7 +24,7 @@ from tests.bench.restored import OTHER, TwoSitesJob
 from tests.bench.versions import CURRENT
 from tests.unit.bench.test_report import part
 
-COSTS = {names.OWN: 1, named.OWN_IN_DIRECTORY: 2, named.RELEASE: 3, names.RESTIC: 4, names.BORG: 10}
+COSTS = {names.OWN: 1, named.OWN_IN_DIRECTORY: 2, names.LAST_RELEASE: 3, names.RESTIC: 4, names.BORG: 10}
 COUNTED = (names.REQUESTS, names.FETCHED_BYTES, named.UPLOADED_BYTES, names.STORED_BYTES)
 
 

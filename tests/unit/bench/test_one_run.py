@@ -46,7 +46,7 @@ def test_a_new_small_recovery_is_not_compared_with_the_kept_large_one():
     before, _ = figures(RESULTS)
     after, missing = figures(with_kept("recovery", "200 namespaces"))
     assert missing["recovery_cpu_200_times_20"] == MIXED_RUNS
-    for name in ("recovery_vs_0_5_0", "recovery_first_job_seconds"):
+    for name in ("recovery_vs_0_6_0", "recovery_first_job_seconds"):
         assert after[name] == before[name]
 
 

@@ -22,7 +22,7 @@ STAGES = {names.CONFIRMED: 30, names.FIRST_JOB: 42}
 ROWS = [
     Measurement(action, tool, f"{size} namespaces", 0, seconds, cpu, stages=STAGES, counts=counts)
     for action, tool, size, seconds, cpu, counts in (
-        (names.RECOVERY, names.BASELINE, 20, 400, 99, {names.KUBERNETES: 900, names.KUBERNETES_FROM_CLI: 100}),
+        (names.RECOVERY, names.LAST_RELEASE, 20, 400, 99, {names.KUBERNETES: 900, names.KUBERNETES_FROM_CLI: 100}),
         (
             names.RECOVERY,
             names.OWN,
@@ -42,8 +42,8 @@ def test_the_figures():
     results = {"recovery": part("recovery", *ROWS)}
     values, _ = figures(results)
     assert {name: value for name, value in values.items() if value is not None} == {
-        "recovery_vs_0_5_0": 2,
-        "recovery_kubernetes_requests_times_0_5_0": 0.5,
+        "recovery_vs_0_6_0": 2,
+        "recovery_kubernetes_requests_times_0_6_0": 0.5,
         "recovery_idle_kubernetes_requests_per_pvc": 12,
         "recovery_cinder_requests_per_pvc": 9,
         "recovery_total_cpu_200_times_20": 12.5,
@@ -52,13 +52,13 @@ def test_the_figures():
     }
     text = report.markdown(results)
     assert "| 20 namespaces | 200.0 |" in text
-    assert "0.5.0" not in text
+    assert "version 0.6.0 takes **2.00** times as long" in text
     assert "the CPU time grows by a factor of **10.00**" in text
 
 
 def test_a_failure_of_the_large_cluster_leaves_the_figures_of_the_small_one():
     values, missing = figures({"recovery": part("recovery", *ROWS[:3], replace(ROWS[3], error="wrong data"))})
-    assert values["recovery_vs_0_5_0"] == 2
+    assert values["recovery_vs_0_6_0"] == 2
     assert "wrong data" in missing["recovery_cpu_200_times_20"]
 
 
