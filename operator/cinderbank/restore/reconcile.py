@@ -96,8 +96,6 @@ def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved
         return seen
     if state.is_final:
         return _observe_ended(seen, context)
-    if request.dry_run and state.plan is not None and not state.intents:
-        return seen  # it has its plan, and has created nothing that it would have to clean up
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if state.rollback is not None and state.outcome is None:
@@ -379,6 +377,8 @@ def _is_harmless(step: Step) -> bool:
 def _can_status_wait(step: Step, before: RestoreState) -> bool:
     if before.standby is not None:
         return False  # its VolumeStandby follows the status
+    if isinstance(step, PinBackup):
+        return step.standby is None  # the intent of the pin follows, and a plan that is lost is made again
     if type(step) in (PinReader, CreateImage, CreateVolume, CreatePersistentVolume):
         return True  # the intent is stored, and leads to the result
     if type(step) is ProveImage:

@@ -33,8 +33,9 @@ from cinderbank.runs.cleanup import is_canceled_early
 from cinderbank.runs.conditions import ConditionInputs, phase_message, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, reset_backoff, with_error
 from cinderbank.runs.rules import progress_for_status
-from cinderbank.runs.state import Phase, Record, RunIdentity, RunObserved, RunReport, RunState, TempResource
+from cinderbank.runs.state import Phase, Record, RunObserved, RunReport, RunState, TempResource
 from cinderbank.runs.steps import (
+    AddFinalizer,
     BackOff,
     Conclude,
     Effect,
@@ -282,7 +283,7 @@ def _publish[L: RunObserved](
         carry_over = context.carry_over if isinstance(context, ReconcileContext) else None
         if carry_over and step and error is None and _may_carry_over(kind, initial, state, step):
             carry_over(state)
-        elif not _is_object_gone(initial.identity, step, error):
+        elif _needs_status(initial, step, error):
             context.records.publish(state, report)
         _emit_events(kind, initial, context.records, state)
     except CinderbankError as write_error:
@@ -333,9 +334,15 @@ def _may_carry_over[L: RunObserved](kind: RunKind[L], initial: L, state: RunStat
     return kind.can_status_wait(step, before)
 
 
-def _is_object_gone(identity: RunIdentity, step: Step | None, error: CinderbankError | None) -> bool:
-    """Return True if the object is gone, or disappears with its finalizer, so that it needs no status."""
-    return identity.deleting and error is None and isinstance(step, (Idle, RemoveFinalizer))
+def _needs_status(initial: RunObserved, step: Step | None, error: CinderbankError | None) -> bool:
+    if error is not None:
+        return True
+    if initial.identity.deleting:
+        return not isinstance(step, (Idle, RemoveFinalizer))  # the object is gone, or disappears with its finalizer
+    if isinstance(step, AddFinalizer):
+        # The finalizer is stored, and the next reconciliation follows at once. Only a recovery has to be recorded.
+        return bool(initial.state.failures)
+    return True
 
 
 def _requeue_seconds(state: RunState, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:

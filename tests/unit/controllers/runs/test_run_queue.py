@@ -71,8 +71,8 @@ class QueueingOperator(NamespaceWithBackup):
                 self.clock.advance(1)
                 continue
             seconds = self.of[key.kind].reconcile(key, self.raw(key))
-            status = self.raw(key)["status"]
-            self.queue.done(key, None if status["phase"] == "Queued" else seconds)
+            status = self.raw(key).get("status", {})
+            self.queue.done(key, None if status.get("phase") == "Queued" else seconds)
             self.maximum = max(self.maximum, len(self.cloud.snapshots))
             if status.get("temporaries") and key not in self.begun:
                 self.begun.append(key)

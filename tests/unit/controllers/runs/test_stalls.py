@@ -133,7 +133,7 @@ def test_a_restore_needs_neither_the_clean_up_of_its_backup_nor_a_bank_that_it_h
     for _ in range(40):
         house.clock.advance(max(restores.reconcile(key_of(raw), raw), 10))
         raw = house.kube.get(path)
-        if raw["status"].get("volumeID"):
+        if raw.get("status", {}).get("volumeID"):
             house.context.open_bank = no_bank
     assert condition(raw, "Ready")["reason"] == "Restored" and not raw["status"].get("temporaries")
     assert "BackupBank" in condition(raw, "CleanedUp")["message"]

@@ -1,4 +1,4 @@
-"""Scenarios about what a backup reads again: little while nothing changes, and all that matters while no watch works."""
+"""Scenarios about the requests of a run: few while nothing changes, and all that matter while no watch works."""
 
 import itertools
 from collections import Counter
@@ -112,6 +112,36 @@ def test_a_backup_needs_few_requests(site):
     assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
     assert not total["list persistentvolumeclaims"]
     assert total.total() <= 67, total  # tests/unit/kube/test_jobs.py counts those for the Job
+
+
+def _phases_written_by_restore(site, **spec):
+    """Return the phase of each status that the operator writes for a new restore."""
+    phases = []
+    apply = site.kube.apply
+
+    def record(path, body, manager):
+        if body["kind"] == RESTORE:
+            phases.append(body["status"]["phase"])
+        return apply(path, body, manager)
+
+    site.kube.apply = record
+    [backup] = site.all(BACKUP)
+    source = {"backupRef": {"name": backup["metadata"]["name"]}}
+    target = {"persistentVolumeClaim": {"name": "copy", "mode": "Reserve"}}
+    site.create(RESTORE, "team", "back", {"source": source, "target": target, "transport": "Glance", **spec})
+    site.run(MINUTE)
+    return phases
+
+
+def test_a_dry_run_writes_its_status_once(site):
+    assert _phases_written_by_restore(site, dryRun=True) == ["Completed"]
+    assert site.reason(RESTORE, "team", "back") == "DryRun"
+    assert site.get(RESTORE, "team", "back")["status"]["plan"]["sizeGiB"]
+
+
+def test_a_restore_writes_its_plan_with_its_first_intent(site):
+    assert _phases_written_by_restore(site).count("Pending") == 1
+    assert site.reason(RESTORE, "team", "back") == "WaitingForClaim"
 
 
 def test_a_restart_after_any_reconciliation_loses_nothing(site):
