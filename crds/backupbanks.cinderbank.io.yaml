@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d46785730798f95d
+    cinderbank.io/schema-hash: 73ccbef01b7d034e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -292,9 +292,8 @@ spec:
                     minLength: 1
                   listingConsistency:
                     description: Eventual keeps deletions safe on an object store whose listings can be
-                      up to a week behind. The space of a deleted backup is then freed after 8 days. Strong
-                      confirms that listings are current. If unset, OpenStack Swift is treated as Eventual,
-                      and all other object stores as Strong.
+                      up to a week behind. Strong confirms that listings are current. If unset, OpenStack
+                      Swift is treated as Eventual, and all other object stores as Strong. See docs/stores.md.
                     type: string
                     enum:
                     - Eventual
@@ -365,9 +364,8 @@ spec:
                     - Refused
                     - Readable
               chunkSizeMiB:
-                description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16).
-                  Small chunks deduplicate better, and large chunks need fewer requests. A change applies
-                  to new backups.
+                description: Size in MiB of the chunks that a volume is split into. Small chunks deduplicate
+                  better, and large chunks need fewer requests. A change applies to new backups.
                 type: integer
                 format: int64
                 default: 4
@@ -378,22 +376,18 @@ spec:
                 - 8
                 - 16
               patches:
-                description: If true, new backups store only the changed blocks of a chunk. If unset,
-                  patches are enabled if the bank was created with them, as all new banks are. Before
-                  you enable them in an older bank, upgrade every site that uses it, because versions
-                  before 0.3.0 cannot read such backups.
+                description: If true, new backups store only the changed blocks of a chunk. New banks
+                  have patches by default. For an older bank, read docs/banks.md first.
                 type: boolean
               families:
-                description: 'If true, the first backup of a restored, moved or cloned volume reuses the
-                  chunks of a related volume. If unset, families are enabled if the bank was created with
-                  them, as all new banks are. Before you enable them in an older bank, upgrade every site
-                  that uses it: the garbage collection of versions before 0.7.0 stops in such a bank.'
+                description: If true, the first backup of a restored, moved or cloned volume reuses the
+                  chunks of a related volume. New banks have families by default. For an older bank, read
+                  docs/banks.md first.
                 type: boolean
               readBackDays:
                 description: Number of days in which the backups of a volume read back all the chunks
-                  that they reuse, and store damaged ones again. This downloads about one full backup
-                  of each volume in that time. The value 0 turns it off. Chunks in a storage class with
-                  retrieval fees are never read back.
+                  that they reuse, and store damaged ones again. The value 0 turns it off. docs/verification.md
+                  has the cost.
                 type: integer
                 format: int64
                 default: 30
@@ -414,18 +408,15 @@ spec:
                   bandwidthMiBPerSecond:
                     description: Maximum total bandwidth between this operator and the bank, in MiB per
                       second in each direction. Each transfer gets this value divided by concurrentTransfers
-                      (or by the limit of the operator), even while fewer transfers are running. A value
-                      that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
-                      If unset, bandwidth is not limited.
+                      (or by the limit of the operator), even while fewer transfers are running. If unset,
+                      bandwidth is not limited.
                     type: integer
                     format: int64
                     maximum: 1048576
                     minimum: 1
                   concurrentRequests:
                     description: Maximum number of concurrent S3 requests of each transfer, check or garbage
-                      collection. A transfer also starts with this number, as far as the memory of its
-                      Job allows. If unset, it starts with about 6, and uses more while that makes it
-                      faster. In either case, SlowDown responses reduce the number.
+                      collection. If unset, the number adapts to the throughput. See docs/reference/transports.md.
                     type: integer
                     format: int64
                     maximum: 1000
@@ -460,9 +451,8 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Interval between catalog syncs, for example 10m. The operator compares
-                      Completed VolumeBackups with the bank at the same interval, regardless of the other
-                      catalog settings.
+                    description: Interval between catalog syncs, for example 10m. It also applies to the
+                      search for lost backups, regardless of the other catalog settings.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -558,8 +548,7 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Interval between garbage collections, for example 24h. Garbage collection
-                      deletes the chunks of deleted and aborted backups.
+                    description: Interval between garbage collections, for example 24h.
                     type: string
                     default: 24h
                     maxLength: 24
@@ -599,8 +588,8 @@ spec:
                             + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                             ''))].all(s, s >= 1 && s <= 2592000)
                       level:
-                        description: 'Level of the BankChecks: Manifest, Existence, Sample or Full. Sample
-                          and Full read stored data, which some stores charge for.'
+                        description: Level of the BankChecks. Sample and Full read stored data, which
+                          some stores charge for.
                         type: string
                         default: Existence
                         enum:
@@ -610,8 +599,7 @@ spec:
                         - Full
                       samplePercent:
                         description: Percentage of chunks that each BankCheck reads at level Sample. Each
-                          BankCheck continues where the previous one ended, so all data is read after
-                          100/samplePercent BankChecks.
+                          continues where the previous one ended.
                         type: integer
                         format: int64
                         maximum: 100
@@ -674,8 +662,7 @@ spec:
                     minimum: 1
               at:
                 description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
-                  Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
-                  helps to find the time. The bank is then read-only, regardless of accessMode.
+                  The bank is then read-only, regardless of accessMode. See docs/stolen-keys.md.
                 type: string
                 format: date-time
               clusterBank:
@@ -862,13 +849,13 @@ spec:
                     maxItems: 4096
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace
-                  kube-system, or the UID of this BackupBank if the operator may not read that namespace.
+                  kube-system, or of this BackupBank if the operator may not read that namespace.
                 type: string
                 maxLength: 64
               concurrentWriters:
                 description: Other clusters that have written under the same site name while this BackupBank
-                  was writing. Each is listed for 30 days after its last write. During that time it may
-                  own backups, so only backups that this namespace created are deleted.
+                  was writing. Each is listed for 30 days after its last write, and may own backups for
+                  that long.
                 type: array
                 items:
                   type: string
@@ -894,16 +881,14 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: 'Bytes that these backups added to the bank when they were made. This
-                      is not the size of the bank, which is status.size: chunks of deleted backups that
-                      later backups still use are not counted. In a bank with many backups it takes several
-                      validations until this is known.'
+                    description: Bytes that these backups added to the bank when they were made. Unlike
+                      in status.size, chunks of deleted backups that later backups still use are not counted.
+                      In a bank with many backups it takes several validations until this is known.
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: The bytes that these backups added (storedBytes) in human-readable form,
-                      for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -926,16 +911,14 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: 'Bytes that these backups added to the bank when they were made. This
-                      is not the size of the bank, which is status.size: chunks of deleted backups that
-                      later backups still use are not counted. In a bank with many backups it takes several
-                      validations until this is known.'
+                    description: Bytes that these backups added to the bank when they were made. Unlike
+                      in status.size, chunks of deleted backups that later backups still use are not counted.
+                      In a bank with many backups it takes several validations until this is known.
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: The bytes that these backups added (storedBytes) in human-readable form,
-                      for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -1074,8 +1057,7 @@ spec:
                     default: true
                   deferredBackups:
                     description: Number of deleted backups that still use space, because listings of the
-                      object store can be stale. Garbage collection frees it 8 days after the deletion.
-                      Unset if there are none.
+                      object store can be stale. Unset if there are none.
                     type: integer
                     format: int64
                     minimum: 0

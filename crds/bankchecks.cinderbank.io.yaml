@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 61bc92d7d6ae66d8
+    cinderbank.io/schema-hash: 4d99e41adb0a5c11
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -114,8 +114,8 @@ spec:
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               level:
                 description: Depth of the check. Manifest checks the commit record, manifest and index
-                  of each backup. Existence also checks that every chunk exists. Sample also reads and
-                  verifies samplePercent of the chunks. Full reads and verifies every chunk once.
+                  of each backup. Existence also checks that every chunk exists. Sample also verifies
+                  samplePercent of the chunks, and Full all of them.
                 type: string
                 default: Existence
                 enum:
@@ -168,8 +168,8 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: The phase is Pending, Running, and then Completed or Failed. Completed means
-                  that the check ran, even if it found damage. Failed means that it could not run.
+                description: Current phase. Completed means that the check ran, even if it found damage.
+                  Failed means that it could not run.
                 type: string
                 enum:
                 - Pending
@@ -267,8 +267,7 @@ spec:
                     format: int64
                     minimum: 0
                   unchecked:
-                    description: Number of backups that could not be checked, because a key is missing,
-                      the object store has archived them, or a newer version of cinderbank wrote them.
+                    description: Number of backups that could not be checked; status.damaged has the causes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -318,7 +317,7 @@ spec:
                       type: string
                       maxLength: 36
                     outcome:
-                      description: The value is damaged, or unchecked if the backup could not be checked.
+                      description: Whether the backup is damaged, or could not be checked.
                       type: string
                       enum:
                       - damaged

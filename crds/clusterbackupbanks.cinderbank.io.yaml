@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 48fe22612e083412
+    cinderbank.io/schema-hash: 21f2f24de91ea0e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -283,9 +283,9 @@ spec:
                         minLength: 1
                       listingConsistency:
                         description: Eventual keeps deletions safe on an object store whose listings can
-                          be up to a week behind. The space of a deleted backup is then freed after 8
-                          days. Strong confirms that listings are current. If unset, OpenStack Swift is
-                          treated as Eventual, and all other object stores as Strong.
+                          be up to a week behind. Strong confirms that listings are current. If unset,
+                          OpenStack Swift is treated as Eventual, and all other object stores as Strong.
+                          See docs/stores.md.
                         type: string
                         enum:
                         - Eventual
@@ -356,9 +356,8 @@ spec:
                         - Refused
                         - Readable
                   chunkSizeMiB:
-                    description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or
-                      16). Small chunks deduplicate better, and large chunks need fewer requests. A change
-                      applies to new backups.
+                    description: Size in MiB of the chunks that a volume is split into. Small chunks deduplicate
+                      better, and large chunks need fewer requests. A change applies to new backups.
                     type: integer
                     format: int64
                     default: 4
@@ -369,23 +368,18 @@ spec:
                     - 8
                     - 16
                   patches:
-                    description: If true, new backups store only the changed blocks of a chunk. If unset,
-                      patches are enabled if the bank was created with them, as all new banks are. Before
-                      you enable them in an older bank, upgrade every site that uses it, because versions
-                      before 0.3.0 cannot read such backups.
+                    description: If true, new backups store only the changed blocks of a chunk. New banks
+                      have patches by default. For an older bank, read docs/banks.md first.
                     type: boolean
                   families:
-                    description: 'If true, the first backup of a restored, moved or cloned volume reuses
-                      the chunks of a related volume. If unset, families are enabled if the bank was created
-                      with them, as all new banks are. Before you enable them in an older bank, upgrade
-                      every site that uses it: the garbage collection of versions before 0.7.0 stops in
-                      such a bank.'
+                    description: If true, the first backup of a restored, moved or cloned volume reuses
+                      the chunks of a related volume. New banks have families by default. For an older
+                      bank, read docs/banks.md first.
                     type: boolean
                   readBackDays:
                     description: Number of days in which the backups of a volume read back all the chunks
-                      that they reuse, and store damaged ones again. This downloads about one full backup
-                      of each volume in that time. The value 0 turns it off. Chunks in a storage class
-                      with retrieval fees are never read back.
+                      that they reuse, and store damaged ones again. The value 0 turns it off. docs/verification.md
+                      has the cost.
                     type: integer
                     format: int64
                     default: 30
@@ -406,18 +400,15 @@ spec:
                       bandwidthMiBPerSecond:
                         description: Maximum total bandwidth between this operator and the bank, in MiB
                           per second in each direction. Each transfer gets this value divided by concurrentTransfers
-                          (or by the limit of the operator), even while fewer transfers are running. A
-                          value that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
-                          If unset, bandwidth is not limited.
+                          (or by the limit of the operator), even while fewer transfers are running. If
+                          unset, bandwidth is not limited.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 1
                       concurrentRequests:
                         description: Maximum number of concurrent S3 requests of each transfer, check
-                          or garbage collection. A transfer also starts with this number, as far as the
-                          memory of its Job allows. If unset, it starts with about 6, and uses more while
-                          that makes it faster. In either case, SlowDown responses reduce the number.
+                          or garbage collection. If unset, the number adapts to the throughput. See docs/reference/transports.md.
                         type: integer
                         format: int64
                         maximum: 1000
@@ -452,9 +443,8 @@ spec:
                       suspend: false
                     properties:
                       interval:
-                        description: Interval between catalog syncs, for example 10m. The operator compares
-                          Completed VolumeBackups with the bank at the same interval, regardless of the
-                          other catalog settings.
+                        description: Interval between catalog syncs, for example 10m. It also applies
+                          to the search for lost backups, regardless of the other catalog settings.
                         type: string
                         default: 10m
                         maxLength: 24
@@ -551,8 +541,7 @@ spec:
                       suspend: false
                     properties:
                       interval:
-                        description: Interval between garbage collections, for example 24h. Garbage collection
-                          deletes the chunks of deleted and aborted backups.
+                        description: Interval between garbage collections, for example 24h.
                         type: string
                         default: 24h
                         maxLength: 24
@@ -592,8 +581,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           level:
-                            description: 'Level of the BankChecks: Manifest, Existence, Sample or Full.
-                              Sample and Full read stored data, which some stores charge for.'
+                            description: Level of the BankChecks. Sample and Full read stored data, which
+                              some stores charge for.
                             type: string
                             default: Existence
                             enum:
@@ -603,8 +592,7 @@ spec:
                             - Full
                           samplePercent:
                             description: Percentage of chunks that each BankCheck reads at level Sample.
-                              Each BankCheck continues where the previous one ended, so all data is read
-                              after 100/samplePercent BankChecks.
+                              Each continues where the previous one ended.
                             type: integer
                             format: int64
                             maximum: 100
@@ -670,8 +658,7 @@ spec:
                         minimum: 1
                   at:
                     description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
-                      Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
-                      helps to find the time. The bank is then read-only, regardless of accessMode.
+                      The bank is then read-only, regardless of accessMode. See docs/stolen-keys.md.
                     type: string
                     format: date-time
                   clusterBank:
@@ -751,7 +738,7 @@ spec:
                           maxLength: 317
                           minLength: 1
                         operator:
-                          description: 'How the label is tested: In, NotIn, Exists or DoesNotExist.'
+                          description: How the label is tested.
                           type: string
                           enum:
                           - In
@@ -771,8 +758,7 @@ spec:
                           > 0)
                     maxItems: 32
               mappings:
-                description: Default mappings of volume types, availability zones and StorageClasses for
-                  all restores and standbys.
+                description: Default mappings for all restores and standbys.
                 type: object
                 properties:
                   volumeType:
@@ -819,8 +805,7 @@ spec:
                 properties:
                   schedule:
                     description: Cron schedule with five fields (minute, hour, day of month, month, day
-                      of week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips
-                      a volume whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
+                      of week), or one of @hourly, @daily, @weekly, @monthly and @yearly. See docs/reference/policies.md.
                     type: string
                     maxLength: 128
                     minLength: 1
@@ -844,21 +829,19 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   suspend:
-                    description: Suspends scheduled runs. Skipped runs are not started later. A trigger
-                      still starts a run.
+                    description: Suspends scheduled runs. See docs/policies.md.
                     type: boolean
                   trigger:
                     description: Change it to any new text to start a run now. Once the VolumeBackups
                       of that run are created, status.lastTrigger has the same text (condition BackupsMade
-                      reports any that were rejected). If no volume is selected, the trigger waits. The
-                      run displaces no scheduled backup, and is kept for at least 48 hours.
+                      reports any that were rejected). If no volume is selected, the trigger waits.
                     type: string
                     maxLength: 256
                   retention:
                     description: Retention rules, which apply to each volume separately. A good backup
                       is kept if any keep rule matches it, or if there are no keep rules. If unset, all
                       good backups and the newest 3 failed backups of each volume are kept. In the bank
-                      of a ClusterBackupBank, the keep rules of its policy apply too.
+                      of a ClusterBackupBank, its keep rules apply too.
                     type: object
                     default:
                       minGood: 1
@@ -953,29 +936,23 @@ spec:
                         description: Creates VolumeBackups for the backups in status.earlierBackups. The
                           bank does not record which of them had spec.hold. With Keep, retention does
                           not delete adopted backups, so that you can set spec.hold again. With Prune,
-                          the retention rules apply to them, and the policy also takes over VolumeBackup
-                          objects that were restored with their status. If unset, nothing is adopted,
-                          and previously adopted backups are kept. The field has no effect while another
-                          cluster is active under the same site name.
+                          it applies to them. If unset, nothing is adopted, and previously adopted backups
+                          are kept. See docs/policies.md.
                         type: string
                         enum:
                         - Keep
                         - Prune
                       expireGoneAfter:
                         description: Deletes all backups of a volume after it has been missing from Cinder
-                          for this long, for example 90d or 6mo. Backups with spec.hold are kept. All
-                          backups are kept if the volume's PVC or name belongs to a new volume that was
-                          not restored from it. If unset, the last backups of a deleted volume do not
-                          expire.
+                          for this long, for example 90d or 6mo. docs/reference/policies.md has the exceptions.
+                          If unset, the last backups of a deleted volume do not expire.
                         type: string
                         maxLength: 30
                         x-kubernetes-validations:
                         - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                           rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   drill:
-                    description: Schedules drills (restore tests). A drill restores a backup of each volume
-                      into a scratch volume, compares it with the backup, and deletes the scratch volume.
-                      See docs/verification.md.
+                    description: Schedules drills (restore tests). See docs/verification.md.
                     type: object
                     properties:
                       interval:
@@ -1314,8 +1291,7 @@ spec:
                 maxItems: 50
               lastCheckTime:
                 description: When the operator last confirmed this status, which it does every five minutes.
-                  If it is more than 15 minutes ago, the operator is not working, and the other fields
-                  are out of date.
+                  After 15 minutes, the other fields are out of date.
                 type: string
                 format: date-time
               problems:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 40d51fe52d27ac68
+    cinderbank.io/schema-hash: ad03b20d9df76774
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -554,9 +554,8 @@ spec:
                 type: string
                 maxLength: 26
               lockedUntil:
-                description: When the S3 Object Lock of the backup in this bank expires, according to
-                  its commit record. The field remains set after that time. Unset if the backup has no
-                  lock.
+                description: When the S3 Object Lock of the backup in this bank expires or has expired,
+                  according to its commit record. Unset if it has no lock.
                 type: string
                 format: date-time
               revision:

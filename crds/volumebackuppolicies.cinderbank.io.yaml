@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a97fcf4673b8a129
+    cinderbank.io/schema-hash: 1ae8278b68210b0b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -112,8 +112,7 @@ spec:
             properties:
               schedule:
                 description: Cron schedule with five fields (minute, hour, day of month, month, day of
-                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips a volume
-                  whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
+                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. See docs/reference/policies.md.
                 type: string
                 maxLength: 128
                 minLength: 1
@@ -149,20 +148,17 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
-                description: Suspends scheduled runs. Skipped runs are not started later. A trigger still
-                  starts a run.
+                description: Suspends scheduled runs. See docs/policies.md.
                 type: boolean
               trigger:
                 description: Change it to any new text to start a run now. Once the VolumeBackups of that
                   run are created, status.lastTrigger has the same text (condition BackupsMade reports
-                  any that were rejected). If no volume is selected, the trigger waits. The run displaces
-                  no scheduled backup, and is kept for at least 48 hours.
+                  any that were rejected). If no volume is selected, the trigger waits.
                 type: string
                 maxLength: 256
               selector:
                 description: Selects the volumes to back up. A volume is selected if it matches any of
-                  the fields and does not match exclude. A run takes the snapshots close together, before
-                  it transfers any data. This field is required, unless group is set.
+                  the fields and does not match exclude. This field is required, unless group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -194,7 +190,7 @@ spec:
                     maxProperties: 32
                   persistentVolumeClaims:
                     description: Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org).
-                      Only the first 5000 matching PVCs, by name, are used.
+                      At most 5000 are used.
                     type: object
                     required:
                     - matchLabels
@@ -243,22 +239,20 @@ spec:
                         maxProperties: 32
                       rootDisks:
                         description: If true, the root disks of servers that boot from an image are backed
-                          up too. Nova copies each into a temporary image, and some clouds suspend the
-                          guest for that. If false, they are left out. If unset, they are left out, and
-                          the policy is not Ready while status.rootDisksLeftOut names a server.
+                          up too. Some clouds suspend the guest for that. If false, they are left out.
+                          If unset, they are left out, and the policy is not Ready while status.rootDisksLeftOut
+                          names a server.
                         type: boolean
                       skipEphemeralDisks:
-                        description: Nova cannot copy the ephemeral disks of a flavor. Unless this is
-                          true, the policy is not Ready while a selected server has one. Its other disks
-                          are backed up in either case.
+                        description: Unless this is true, the policy is not Ready while a selected server
+                          has an ephemeral disk, which Nova cannot copy.
                         type: boolean
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
                   remainingPVCs:
                     description: If true, selects the bound PVCs of this namespace that no other working
-                      policy selects. The default policy of a ClusterBackupBank comes last, and also selects
-                      the PVCs whose policy misses the cluster's objective.
+                      policy selects. See docs/reference/policies.md.
                     type: boolean
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
@@ -293,7 +287,7 @@ spec:
                         maxProperties: 32
                       persistentVolumeClaims:
                         description: Volumes of bound PersistentVolumeClaims in this namespace (driver
-                          cinder.csi.openstack.org). Only the first 5000 matching PVCs, by name, are used.
+                          cinder.csi.openstack.org). At most 5000 are used.
                         type: object
                         required:
                         - matchLabels
@@ -358,8 +352,7 @@ spec:
                     || has(self.servers) || has(self.remainingPVCs) && self.remainingPVCs
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
-                  that matches far too many. Volumes that already have backups of this policy come first,
-                  then the others by ID. Condition Ready says how many are left out.
+                  that matches far too many. Condition Ready says how many are left out.
                 type: integer
                 format: int64
                 default: 1000
@@ -557,21 +550,17 @@ spec:
                         minimum: 0
                       incremental:
                         description: Auto creates an incremental backup, which stores only the changes
-                          since this site's newest usable backup of the volume, if there is one. Every
-                          backup can still be restored or deleted independently. Full stores all data
-                          again.
+                          since this site's newest usable backup of the volume, if there is one. Full
+                          stores all data again.
                         type: string
                         default: Auto
                         enum:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Ceph reads only the changed data of the snapshot,
-                          with a key that the administrator has configured. Device attaches a copy of
-                          the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
-                          and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
-                          Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
-                          in status.noCeph and status.noDevice. Qcow2 means Glance.
+                        description: How the volume is read. Auto uses the first of Ceph, Device and Glance
+                          that is possible. Raw and Vdi use Glance with that image format, and Qcow2 means
+                          Glance. See docs/transport.md.
                         type: string
                         default: Auto
                         enum:
@@ -597,9 +586,8 @@ spec:
                         - EscrowKey
                       rootDiskVolumeType:
                         description: Name or ID of an unencrypted volume type for the root disk of a server.
-                          The disk is read through a temporary volume of this type, and a restore treats
-                          it as the disk's original type. By default, Cinder chooses the type. Backups
-                          of volumes ignore this field.
+                          By default, Cinder chooses the type. Backups of volumes ignore this field. See
+                          docs/servers.md.
                         type: string
                         maxLength: 255
                         minLength: 1
@@ -615,9 +603,8 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       hooks:
-                        description: Commands that run in Pods of this namespace, in the listed order
-                          before the snapshots and in reverse order after them. They run once per set.
-                          The namespace and the Pods must allow hooks; see docs/hooks.md.
+                        description: Commands that run in Pods of this namespace, before and after the
+                          snapshots of a set. See docs/hooks.md.
                         type: array
                         items:
                           description: Commands that run in Pods before and after the snapshots.
@@ -635,8 +622,7 @@ spec:
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             podSelector:
                               description: Selects the Pods in which the hook runs. It must match 1 to
-                                16 running Pods. The hook starts in all of them in parallel, once all
-                                of them are able to run it.
+                                16 running Pods. The hook runs in all of them in parallel.
                               type: object
                               required:
                               - matchLabels
@@ -696,8 +682,7 @@ spec:
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
                               description: Maximum time that the application stays frozen after `before`.
-                                The container then thaws it automatically, even if the operator is down.
-                                This counts as a hook error.
+                                The container then thaws it automatically. This counts as a hook error.
                               type: string
                               default: 2m
                               maxLength: 24
@@ -727,9 +712,8 @@ spec:
                         - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
-                        description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made
-                          or deleted, and the condition Copied is False. A policy with this field makes
-                          backups, but deletes nothing and is not Ready.'
+                        description: 'Not supported: use spec.copyTo of the BackupBank. The field makes
+                          no copies, and stops the retention of a policy. See docs/copies.md.'
                         type: array
                         items:
                           description: Another bank that gets a copy of the backup.
@@ -765,7 +749,7 @@ spec:
                 description: Retention rules, which apply to each volume separately. A good backup is
                   kept if any keep rule matches it, or if there are no keep rules. If unset, all good
                   backups and the newest 3 failed backups of each volume are kept. In the bank of a ClusterBackupBank,
-                  the keep rules of its policy apply too.
+                  its keep rules apply too.
                 type: object
                 default:
                   minGood: 1
@@ -858,29 +842,25 @@ spec:
                   adopt:
                     description: Creates VolumeBackups for the backups in status.earlierBackups. The bank
                       does not record which of them had spec.hold. With Keep, retention does not delete
-                      adopted backups, so that you can set spec.hold again. With Prune, the retention
-                      rules apply to them, and the policy also takes over VolumeBackup objects that were
-                      restored with their status. If unset, nothing is adopted, and previously adopted
-                      backups are kept. The field has no effect while another cluster is active under
-                      the same site name.
+                      adopted backups, so that you can set spec.hold again. With Prune, it applies to
+                      them. If unset, nothing is adopted, and previously adopted backups are kept. See
+                      docs/policies.md.
                     type: string
                     enum:
                     - Keep
                     - Prune
                   expireGoneAfter:
                     description: Deletes all backups of a volume after it has been missing from Cinder
-                      for this long, for example 90d or 6mo. Backups with spec.hold are kept. All backups
-                      are kept if the volume's PVC or name belongs to a new volume that was not restored
-                      from it. If unset, the last backups of a deleted volume do not expire.
+                      for this long, for example 90d or 6mo. docs/reference/policies.md has the exceptions.
+                      If unset, the last backups of a deleted volume do not expire.
                     type: string
                     maxLength: 30
                     x-kubernetes-validations:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
-                description: How failed backups are retried before the next run. By default they are retried
-                  three times, after 10, 40 and 160 minutes. The volumes of a server are retried together.
-                  If the policy has hooks, all volumes are.
+                description: How failed backups are retried before the next run. The volumes of a server
+                  are retried together. If the policy has hooks, all volumes are.
                 type: object
                 properties:
                   limit:
@@ -905,9 +885,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               drill:
-                description: Schedules drills (restore tests). A drill restores a backup of each volume
-                  into a scratch volume, compares it with the backup, and deletes the scratch volume.
-                  See docs/verification.md.
+                description: Schedules drills (restore tests). See docs/verification.md.
                 type: object
                 properties:
                   interval:
@@ -966,9 +944,7 @@ spec:
                     maximum: 100
                     minimum: 0
               restore:
-                description: How to populate a new PVC whose dataSourceRef names this policy. By default
-                  it is populated from the newest backup of a PVC with the same namespace and name, from
-                  any site. See docs/restore-pvc.md.
+                description: How to populate a new PVC whose dataSourceRef names this policy. See docs/restore-pvc.md.
                 type: object
                 properties:
                   bankRef:
@@ -1165,9 +1141,8 @@ spec:
                   restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
                   good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
-                  present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
-                  whose own policy misses the cluster's objective. Suspended is present only while the
-                  whole namespace is suspended (docs/suspend.md).
+                  present, and False, only while a default policy stands in for a team's policy. Suspended
+                  is present only while the whole namespace is suspended (docs/suspend.md).
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools

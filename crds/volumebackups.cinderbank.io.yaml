@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 14bf4d4417b1e58f
+    cinderbank.io/schema-hash: 382e7ba595d4a838
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -158,9 +158,8 @@ spec:
                     - message: must be a snapshot's UUID, as shown by `openstack volume snapshot list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                   rootDiskOf:
-                    description: ID of a server that boots from an image. Nova copies its root disk into
-                      a temporary image, and some clouds suspend the guest for that. The disk is restored
-                      as a bootable volume. See docs/servers.md.
+                    description: ID of a server that boots from an image. Its root disk is backed up,
+                      and some clouds suspend the guest for that. See docs/servers.md.
                     type: string
                     maxLength: 36
                     x-kubernetes-validations:
@@ -587,20 +586,16 @@ spec:
                 minimum: 0
               incremental:
                 description: Auto creates an incremental backup, which stores only the changes since this
-                  site's newest usable backup of the volume, if there is one. Every backup can still be
-                  restored or deleted independently. Full stores all data again.
+                  site's newest usable backup of the volume, if there is one. Full stores all data again.
                 type: string
                 default: Auto
                 enum:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Ceph reads only the changed data of the snapshot,
-                  with a key that the administrator has configured. Device attaches a copy of the volume
-                  to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
-                  only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
-                  and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
-                  Qcow2 means Glance.
+                description: How the volume is read. Auto uses the first of Ceph, Device and Glance that
+                  is possible. Raw and Vdi use Glance with that image format, and Qcow2 means Glance.
+                  See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -625,10 +620,8 @@ spec:
                 - Refuse
                 - EscrowKey
               rootDiskVolumeType:
-                description: Name or ID of an unencrypted volume type for the root disk of a server. The
-                  disk is read through a temporary volume of this type, and a restore treats it as the
-                  disk's original type. By default, Cinder chooses the type. Backups of volumes ignore
-                  this field.
+                description: Name or ID of an unencrypted volume type for the root disk of a server. By
+                  default, Cinder chooses the type. Backups of volumes ignore this field. See docs/servers.md.
                 type: string
                 maxLength: 255
                 minLength: 1
@@ -670,9 +663,8 @@ spec:
                       and Consistent are then False.
                     type: boolean
               hooks:
-                description: Commands that run in Pods of this namespace, in the listed order before the
-                  snapshots and in reverse order after them. They run once per set. The namespace and
-                  the Pods must allow hooks; see docs/hooks.md.
+                description: Commands that run in Pods of this namespace, before and after the snapshots
+                  of a set. See docs/hooks.md.
                 type: array
                 items:
                   description: Commands that run in Pods before and after the snapshots.
@@ -690,8 +682,7 @@ spec:
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     podSelector:
                       description: Selects the Pods in which the hook runs. It must match 1 to 16 running
-                        Pods. The hook starts in all of them in parallel, once all of them are able to
-                        run it.
+                        Pods. The hook runs in all of them in parallel.
                       type: object
                       required:
                       - matchLabels
@@ -750,8 +741,7 @@ spec:
                           ''))].all(s, s >= 1 && s <= 2592000)
                     maxFreeze:
                       description: Maximum time that the application stays frozen after `before`. The
-                        container then thaws it automatically, even if the operator is down. This counts
-                        as a hook error.
+                        container then thaws it automatically. This counts as a hook error.
                       type: string
                       default: 2m
                       maxLength: 24
@@ -780,9 +770,8 @@ spec:
                 - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
-                description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted,
-                  and the condition Copied is False. A policy with this field makes backups, but deletes
-                  nothing and is not Ready.'
+                description: 'Not supported: use spec.copyTo of the BackupBank. The field makes no copies,
+                  and stops the retention of a policy. See docs/copies.md.'
                 type: array
                 items:
                   description: Another bank that gets a copy of the backup.
@@ -1042,10 +1031,9 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
-                  a VolumeBackup it is chosen before anything is created; with the name of the site it
-                  identifies the backup at every other site. For a VolumeRestore it is the backup that
-                  is restored.'
+                description: ID of the backup in the bank. IDs sort by time. For a VolumeBackup it is
+                  chosen before anything is created; with the name of the site it identifies the backup
+                  at every other site. For a VolumeRestore it is the backup that is restored.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -1267,8 +1255,8 @@ spec:
                     type: object
                     properties:
                       kind:
-                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
-                          Controller, Pod (for an ephemeral volume) or Unknown.'
+                        description: Kind of creator. Manifest means a StatefulSet or a deployment tool,
+                          and Pod an ephemeral volume.
                         type: string
                         default: Unknown
                         enum:
@@ -1316,8 +1304,7 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Ceph, Device, or the image format in which the data
-                  passes through Glance.'
+                description: The transport in use. For Glance, it is the image format.
                 type: string
                 enum:
                 - Ceph
@@ -1575,8 +1562,8 @@ spec:
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
                 description: ID of the earlier backup, of this volume or a related one, that this incremental
-                  backup was deduplicated against; see progress.bytesReused. That backup can be deleted
-                  at any time without affecting this one.
+                  backup was deduplicated against; see progress.bytesReused. A restore does not need that
+                  backup.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -1584,9 +1571,8 @@ spec:
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               lockedUntil:
-                description: When the S3 Object Lock of the backup expires, according to its commit record.
-                  The field remains set after that time. Unset if the BackupBank had no spec.lock when
-                  the backup was created.
+                description: When the S3 Object Lock of the backup expires or has expired, according to
+                  its commit record. Unset if it has no lock.
                 type: string
                 format: date-time
               loss:
@@ -1727,8 +1713,7 @@ spec:
                 maxLength: 262144
               missedChange:
                 description: Set if the Ceph transport found changed data that Ceph had reported as unchanged.
-                  This backup then reads the whole volume. The text names the earlier backups that may
-                  contain outdated data.
+                  The text names the earlier backups that may contain outdated data.
                 type: string
                 maxLength: 1024
               sourceParent:

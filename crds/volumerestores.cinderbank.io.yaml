@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 20de3cc21f1a6da1
+    cinderbank.io/schema-hash: c3986f056b11d1a6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -158,8 +158,7 @@ spec:
                                 as openstack
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       backupID:
-                        description: 'ID of the backup: 26 letters and digits, as in status.backupID of
-                          its VolumeBackup.'
+                        description: ID of the backup.
                         type: string
                         maxLength: 26
                         x-kubernetes-validations:
@@ -176,8 +175,7 @@ spec:
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                       selector:
                         description: Selects the newest backup that matches all of these criteria, as
-                          an alternative to backupID. The selector is evaluated once, and status.resolved
-                          shows the result.
+                          an alternative to backupID. status.resolved shows the result.
                         type: object
                         properties:
                           volumeID:
@@ -190,8 +188,7 @@ spec:
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
                             description: Name that the volume had in its newest backup at or before asOf.
-                              If a restored volume has replaced that volume, the name refers to the replacement.
-                              The restore fails if other volumes also match.
+                              The name is followed across restores; see docs/restore.md.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -373,9 +370,9 @@ spec:
                     type: string
                     maxLength: 255
                   volumeType:
-                    description: Volume type at this site, for example ssd. Defaults to the type that
-                      spec.mappings gives for the backed-up volume's type, then to the type with the same
-                      name, then to the cloud's default type, with a warning in status.placement.warnings.
+                    description: Volume type at this site, for example ssd. Defaults to the type from
+                      spec.mappings, then to the type with the original name, then to the cloud's default
+                      type.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -445,9 +442,9 @@ spec:
                           - ReadWriteOncePod
                         maxItems: 4
                       volumeMode:
-                        description: 'Volume mode of the PVC: Filesystem or Block. Defaults to that of
-                          the existing PVC, then to that of the backed-up PVC, then to Filesystem. Unless
-                          you set it, a backup in which no file system is found is not restored as Filesystem.'
+                        description: Volume mode of the PVC. Defaults to that of the existing PVC, then
+                          to that of the backed-up PVC, then to Filesystem. A backup without a file system
+                          may require this field.
                         type: string
                         enum:
                         - Filesystem
@@ -466,9 +463,8 @@ spec:
                         - btrfs
                       reclaimPolicy:
                         description: 'What happens to the Cinder volume when the PVC is deleted: Retain
-                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume.
-                          Otherwise a PVC with the name of the backed-up one gets the policy that the
-                          backup records, or else Retain. A copy under another name gets that of the StorageClass.'
+                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
+                          the backup or the StorageClass; see docs/reference/pvcs.md.'
                         type: string
                         default: Retain
                         enum:
@@ -476,11 +472,10 @@ spec:
                         - Retain
                         - Inherit
                       mode:
-                        description: 'How the PVC gets the volume. Create (the default) creates the PVC.
+                        description: How the PVC gets the volume. Create (the default) creates the PVC.
                           Reserve reserves the volume for a PVC with this name, and waits until one is
-                          bound to it. Replace performs an in-place restore (rollback): it restores while
-                          the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The
-                          old volume is retained. See docs/rollback.md.'
+                          bound to it. Replace performs an in-place restore (rollback), which restarts
+                          the Pods and retains the old volume. See docs/rollback.md.
                         type: string
                         enum:
                         - Create
@@ -521,8 +516,8 @@ spec:
                     - message: set needs the mode Replace
                       rule: (has(self.mode) && self.mode == 'Replace') || !has(self.set)
               mappings:
-                description: Maps volume types, availability zones and StorageClasses of the original
-                  site to those of this site. spec.target takes precedence.
+                description: Maps the names of the original site to those of this site. spec.target takes
+                  precedence.
                 type: object
                 properties:
                   volumeType:
@@ -566,10 +561,8 @@ spec:
                   reason that the real restore would fail with.
                 type: boolean
               drill:
-                description: If true, the restore is a drill (restore test). The operator restores into
-                  a scratch volume, compares it with the backup byte by byte, and deletes it. The condition
-                  Verified shows the result. In spec.target, only volumeType and availabilityZone may
-                  be set. See docs/verification.md.
+                description: If true, the restore is a drill (restore test). The condition Verified shows
+                  the result. In spec.target, only volumeType and availabilityZone may be set. See docs/verification.md.
                 type: boolean
               onDelete:
                 description: 'What happens to the restored volume when this object is deleted: Detach
@@ -580,13 +573,10 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: How the volume is written. Ceph writes its RBD image, with a key that the
-                  administrator has configured. Device attaches it to a Job. Raw and Qcow2 create it from
-                  a Glance image of that format, and a Qcow2 image contains only used data. Glance chooses
-                  between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
-                  with the reasons in status.noCeph and status.noDevice. A backup whose content looks
-                  like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage backend
-                  such as Ceph. See docs/transport.md.
+                description: How the volume is written. Auto uses the first of Ceph, Device and Glance
+                  that is possible. Raw and Qcow2 use Glance with that image format. A backup whose content
+                  looks like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage
+                  backend such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -603,10 +593,9 @@ spec:
                 type: boolean
               standby:
                 description: Whether the restore takes the volume of a VolumeStandby. Auto (the default)
-                  takes one of the same namespace, project, volume type and zone, and applies what is
-                  missing. Never leaves the standby alone, for a practice restore. AsIs takes the standby's
-                  recovery point without reading the bank. Update is set only by a VolumeStandby. See
-                  docs/standby.md.
+                  takes one that fits, and applies what is missing. Never leaves the standby alone, for
+                  a practice restore. AsIs takes the standby's recovery point without reading the bank.
+                  Update is set only by a VolumeStandby. See docs/standby.md.
                 type: string
                 enum:
                 - Auto
@@ -615,19 +604,15 @@ spec:
                 - Update
               allowUnverified:
                 description: With standby AsIs, also takes a volume whose record in Cinder has changed
-                  since its last update. Somebody may have written to such a volume, but some storage
-                  drivers also change all records when they start.
+                  since its last update. Somebody may have written to such a volume.
                 type: boolean
               delta:
                 description: If true, the new volume starts as a clone of a local volume, and only the
-                  chunks that differ from the backup are downloaded. That volume is never written. If
-                  it cannot be used, the restore is a full one, with the warning DeltaNotUsed in status.placement.
-                  See docs/delta.md.
+                  chunks that differ are downloaded. See docs/delta.md.
                 type: boolean
               deltaFrom:
                 description: Name or ID of the volume to clone. It implies delta, unless that is false.
-                  Defaults to the volume of the PVC that is replaced, then to the backed-up volume, then
-                  to another volume of its lineage in this project.
+                  docs/delta.md says which one is cloned by default.
                 type: string
                 maxLength: 255
                 minLength: 1
@@ -953,10 +938,9 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
-                  a VolumeBackup it is chosen before anything is created; with the name of the site it
-                  identifies the backup at every other site. For a VolumeRestore it is the backup that
-                  is restored.'
+                description: ID of the backup in the bank. IDs sort by time. For a VolumeBackup it is
+                  chosen before anything is created; with the name of the site it identifies the backup
+                  at every other site. For a VolumeRestore it is the backup that is restored.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -1178,8 +1162,8 @@ spec:
                     type: object
                     properties:
                       kind:
-                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
-                          Controller, Pod (for an ephemeral volume) or Unknown.'
+                        description: Kind of creator. Manifest means a StatefulSet or a deployment tool,
+                          and Pod an ephemeral volume.
                         type: string
                         default: Unknown
                         enum:
@@ -1227,8 +1211,7 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Ceph, Device, or the image format in which the data
-                  passes through Glance.'
+                description: The transport in use. For Glance, it is the image format.
                 type: string
                 enum:
                 - Ceph
@@ -1527,8 +1510,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 100
               resolved:
-                description: The backup that spec.source names. It is determined once, before anything
-                  is created.
+                description: The backup that spec.source names.
                 type: object
                 required:
                 - backupID
@@ -1705,9 +1687,8 @@ spec:
                     type: string
                     maxLength: 1024
                   availabilityZoneWhy:
-                    description: Why this availability zone was chosen. The value is Requested (set in
-                      spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),
-                      Claim (required by the PVC) or Default (chosen by the cloud).
+                    description: Why this availability zone was chosen. The values mean the same as in
+                      volumeTypeWhy.
                     type: string
                     enum:
                     - Requested

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a5241b3d16097dfa
+    cinderbank.io/schema-hash: ad0acf76cc9d63e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -222,9 +222,8 @@ spec:
                 maxLength: 255
                 minLength: 1
               mappings:
-                description: Maps volume types, availability zones and StorageClasses of the original
-                  site to those of this site. Use the same mappings in the restore, because it takes only
-                  a standby volume of the type and zone that it needs.
+                description: Maps the names of the original site to those of this site. Use the same mappings
+                  in the restore.
                 type: object
                 properties:
                   volumeType:
@@ -264,8 +263,7 @@ spec:
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               delta:
                 description: If true, a new standby volume starts as a clone of a volume of the same lineage
-                  in this project, such as the one that this site used before a failover. Only the chunks
-                  that differ are downloaded. See docs/delta.md.
+                  in this project. See docs/delta.md.
                 type: boolean
               interval:
                 description: How often the bank is checked for new backups. Values below 5s count as 5s.
@@ -281,8 +279,7 @@ spec:
                     ''))].all(s, s >= 1 && s <= 2592000)
               maxLag:
                 description: Ready is False while the data of a volume is older than this, for example
-                  2h. If unset, the lag does not affect Ready, and the alert CinderbankStandbyLagging
-                  fires after 26 hours.
+                  2h. If unset, the lag does not affect Ready.
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
@@ -455,8 +452,8 @@ spec:
                             maxLength: 1024
                           maxProperties: 32
                     state:
-                      description: Filling, Current, Updating, Modified (possibly written by somebody
-                        else), InUse, Failed, HandingOver or UsedUp.
+                      description: State of the standby volume. Modified means that somebody else may
+                        have written to it.
                       type: string
                       default: Filling
                       enum:

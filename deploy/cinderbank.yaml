@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d46785730798f95d
+    cinderbank.io/schema-hash: 73ccbef01b7d034e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -679,9 +679,8 @@ spec:
                     minLength: 1
                   listingConsistency:
                     description: Eventual keeps deletions safe on an object store whose listings can be
-                      up to a week behind. The space of a deleted backup is then freed after 8 days. Strong
-                      confirms that listings are current. If unset, OpenStack Swift is treated as Eventual,
-                      and all other object stores as Strong.
+                      up to a week behind. Strong confirms that listings are current. If unset, OpenStack
+                      Swift is treated as Eventual, and all other object stores as Strong. See docs/stores.md.
                     type: string
                     enum:
                     - Eventual
@@ -752,9 +751,8 @@ spec:
                     - Refused
                     - Readable
               chunkSizeMiB:
-                description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16).
-                  Small chunks deduplicate better, and large chunks need fewer requests. A change applies
-                  to new backups.
+                description: Size in MiB of the chunks that a volume is split into. Small chunks deduplicate
+                  better, and large chunks need fewer requests. A change applies to new backups.
                 type: integer
                 format: int64
                 default: 4
@@ -765,22 +763,18 @@ spec:
                 - 8
                 - 16
               patches:
-                description: If true, new backups store only the changed blocks of a chunk. If unset,
-                  patches are enabled if the bank was created with them, as all new banks are. Before
-                  you enable them in an older bank, upgrade every site that uses it, because versions
-                  before 0.3.0 cannot read such backups.
+                description: If true, new backups store only the changed blocks of a chunk. New banks
+                  have patches by default. For an older bank, read docs/banks.md first.
                 type: boolean
               families:
-                description: 'If true, the first backup of a restored, moved or cloned volume reuses the
-                  chunks of a related volume. If unset, families are enabled if the bank was created with
-                  them, as all new banks are. Before you enable them in an older bank, upgrade every site
-                  that uses it: the garbage collection of versions before 0.7.0 stops in such a bank.'
+                description: If true, the first backup of a restored, moved or cloned volume reuses the
+                  chunks of a related volume. New banks have families by default. For an older bank, read
+                  docs/banks.md first.
                 type: boolean
               readBackDays:
                 description: Number of days in which the backups of a volume read back all the chunks
-                  that they reuse, and store damaged ones again. This downloads about one full backup
-                  of each volume in that time. The value 0 turns it off. Chunks in a storage class with
-                  retrieval fees are never read back.
+                  that they reuse, and store damaged ones again. The value 0 turns it off. docs/verification.md
+                  has the cost.
                 type: integer
                 format: int64
                 default: 30
@@ -801,18 +795,15 @@ spec:
                   bandwidthMiBPerSecond:
                     description: Maximum total bandwidth between this operator and the bank, in MiB per
                       second in each direction. Each transfer gets this value divided by concurrentTransfers
-                      (or by the limit of the operator), even while fewer transfers are running. A value
-                      that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
-                      If unset, bandwidth is not limited.
+                      (or by the limit of the operator), even while fewer transfers are running. If unset,
+                      bandwidth is not limited.
                     type: integer
                     format: int64
                     maximum: 1048576
                     minimum: 1
                   concurrentRequests:
                     description: Maximum number of concurrent S3 requests of each transfer, check or garbage
-                      collection. A transfer also starts with this number, as far as the memory of its
-                      Job allows. If unset, it starts with about 6, and uses more while that makes it
-                      faster. In either case, SlowDown responses reduce the number.
+                      collection. If unset, the number adapts to the throughput. See docs/reference/transports.md.
                     type: integer
                     format: int64
                     maximum: 1000
@@ -847,9 +838,8 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Interval between catalog syncs, for example 10m. The operator compares
-                      Completed VolumeBackups with the bank at the same interval, regardless of the other
-                      catalog settings.
+                    description: Interval between catalog syncs, for example 10m. It also applies to the
+                      search for lost backups, regardless of the other catalog settings.
                     type: string
                     default: 10m
                     maxLength: 24
@@ -945,8 +935,7 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Interval between garbage collections, for example 24h. Garbage collection
-                      deletes the chunks of deleted and aborted backups.
+                    description: Interval between garbage collections, for example 24h.
                     type: string
                     default: 24h
                     maxLength: 24
@@ -986,8 +975,8 @@ spec:
                             + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                             ''))].all(s, s >= 1 && s <= 2592000)
                       level:
-                        description: 'Level of the BankChecks: Manifest, Existence, Sample or Full. Sample
-                          and Full read stored data, which some stores charge for.'
+                        description: Level of the BankChecks. Sample and Full read stored data, which
+                          some stores charge for.
                         type: string
                         default: Existence
                         enum:
@@ -997,8 +986,7 @@ spec:
                         - Full
                       samplePercent:
                         description: Percentage of chunks that each BankCheck reads at level Sample. Each
-                          BankCheck continues where the previous one ended, so all data is read after
-                          100/samplePercent BankChecks.
+                          continues where the previous one ended.
                         type: integer
                         format: int64
                         maximum: 100
@@ -1061,8 +1049,7 @@ spec:
                     minimum: 1
               at:
                 description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
-                  Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
-                  helps to find the time. The bank is then read-only, regardless of accessMode.
+                  The bank is then read-only, regardless of accessMode. See docs/stolen-keys.md.
                 type: string
                 format: date-time
               clusterBank:
@@ -1249,13 +1236,13 @@ spec:
                     maxItems: 4096
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace
-                  kube-system, or the UID of this BackupBank if the operator may not read that namespace.
+                  kube-system, or of this BackupBank if the operator may not read that namespace.
                 type: string
                 maxLength: 64
               concurrentWriters:
                 description: Other clusters that have written under the same site name while this BackupBank
-                  was writing. Each is listed for 30 days after its last write. During that time it may
-                  own backups, so only backups that this namespace created are deleted.
+                  was writing. Each is listed for 30 days after its last write, and may own backups for
+                  that long.
                 type: array
                 items:
                   type: string
@@ -1281,16 +1268,14 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: 'Bytes that these backups added to the bank when they were made. This
-                      is not the size of the bank, which is status.size: chunks of deleted backups that
-                      later backups still use are not counted. In a bank with many backups it takes several
-                      validations until this is known.'
+                    description: Bytes that these backups added to the bank when they were made. Unlike
+                      in status.size, chunks of deleted backups that later backups still use are not counted.
+                      In a bank with many backups it takes several validations until this is known.
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: The bytes that these backups added (storedBytes) in human-readable form,
-                      for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -1313,16 +1298,14 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: 'Bytes that these backups added to the bank when they were made. This
-                      is not the size of the bank, which is status.size: chunks of deleted backups that
-                      later backups still use are not counted. In a bank with many backups it takes several
-                      validations until this is known.'
+                    description: Bytes that these backups added to the bank when they were made. Unlike
+                      in status.size, chunks of deleted backups that later backups still use are not counted.
+                      In a bank with many backups it takes several validations until this is known.
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: The bytes that these backups added (storedBytes) in human-readable form,
-                      for example 1.2 TiB.
+                    description: storedBytes in human-readable form, for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -1461,8 +1444,7 @@ spec:
                     default: true
                   deferredBackups:
                     description: Number of deleted backups that still use space, because listings of the
-                      object store can be stale. Garbage collection frees it 8 days after the deletion.
-                      Unset if there are none.
+                      object store can be stale. Unset if there are none.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1761,7 +1743,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 61bc92d7d6ae66d8
+    cinderbank.io/schema-hash: 4d99e41adb0a5c11
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1867,8 +1849,8 @@ spec:
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               level:
                 description: Depth of the check. Manifest checks the commit record, manifest and index
-                  of each backup. Existence also checks that every chunk exists. Sample also reads and
-                  verifies samplePercent of the chunks. Full reads and verifies every chunk once.
+                  of each backup. Existence also checks that every chunk exists. Sample also verifies
+                  samplePercent of the chunks, and Full all of them.
                 type: string
                 default: Existence
                 enum:
@@ -1921,8 +1903,8 @@ spec:
                 format: int64
                 minimum: 0
               phase:
-                description: The phase is Pending, Running, and then Completed or Failed. Completed means
-                  that the check ran, even if it found damage. Failed means that it could not run.
+                description: Current phase. Completed means that the check ran, even if it found damage.
+                  Failed means that it could not run.
                 type: string
                 enum:
                 - Pending
@@ -2020,8 +2002,7 @@ spec:
                     format: int64
                     minimum: 0
                   unchecked:
-                    description: Number of backups that could not be checked, because a key is missing,
-                      the object store has archived them, or a newer version of cinderbank wrote them.
+                    description: Number of backups that could not be checked; status.damaged has the causes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -2071,7 +2052,7 @@ spec:
                       type: string
                       maxLength: 36
                     outcome:
-                      description: The value is damaged, or unchecked if the backup could not be checked.
+                      description: Whether the backup is damaged, or could not be checked.
                       type: string
                       enum:
                       - damaged
@@ -2171,7 +2152,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 48fe22612e083412
+    cinderbank.io/schema-hash: 21f2f24de91ea0e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2446,9 +2427,9 @@ spec:
                         minLength: 1
                       listingConsistency:
                         description: Eventual keeps deletions safe on an object store whose listings can
-                          be up to a week behind. The space of a deleted backup is then freed after 8
-                          days. Strong confirms that listings are current. If unset, OpenStack Swift is
-                          treated as Eventual, and all other object stores as Strong.
+                          be up to a week behind. Strong confirms that listings are current. If unset,
+                          OpenStack Swift is treated as Eventual, and all other object stores as Strong.
+                          See docs/stores.md.
                         type: string
                         enum:
                         - Eventual
@@ -2519,9 +2500,8 @@ spec:
                         - Refused
                         - Readable
                   chunkSizeMiB:
-                    description: Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or
-                      16). Small chunks deduplicate better, and large chunks need fewer requests. A change
-                      applies to new backups.
+                    description: Size in MiB of the chunks that a volume is split into. Small chunks deduplicate
+                      better, and large chunks need fewer requests. A change applies to new backups.
                     type: integer
                     format: int64
                     default: 4
@@ -2532,23 +2512,18 @@ spec:
                     - 8
                     - 16
                   patches:
-                    description: If true, new backups store only the changed blocks of a chunk. If unset,
-                      patches are enabled if the bank was created with them, as all new banks are. Before
-                      you enable them in an older bank, upgrade every site that uses it, because versions
-                      before 0.3.0 cannot read such backups.
+                    description: If true, new backups store only the changed blocks of a chunk. New banks
+                      have patches by default. For an older bank, read docs/banks.md first.
                     type: boolean
                   families:
-                    description: 'If true, the first backup of a restored, moved or cloned volume reuses
-                      the chunks of a related volume. If unset, families are enabled if the bank was created
-                      with them, as all new banks are. Before you enable them in an older bank, upgrade
-                      every site that uses it: the garbage collection of versions before 0.7.0 stops in
-                      such a bank.'
+                    description: If true, the first backup of a restored, moved or cloned volume reuses
+                      the chunks of a related volume. New banks have families by default. For an older
+                      bank, read docs/banks.md first.
                     type: boolean
                   readBackDays:
                     description: Number of days in which the backups of a volume read back all the chunks
-                      that they reuse, and store damaged ones again. This downloads about one full backup
-                      of each volume in that time. The value 0 turns it off. Chunks in a storage class
-                      with retrieval fees are never read back.
+                      that they reuse, and store damaged ones again. The value 0 turns it off. docs/verification.md
+                      has the cost.
                     type: integer
                     format: int64
                     default: 30
@@ -2569,18 +2544,15 @@ spec:
                       bandwidthMiBPerSecond:
                         description: Maximum total bandwidth between this operator and the bank, in MiB
                           per second in each direction. Each transfer gets this value divided by concurrentTransfers
-                          (or by the limit of the operator), even while fewer transfers are running. A
-                          value that is too low for a transfer to finish is rejected with the reason LimitsTooLow.
-                          If unset, bandwidth is not limited.
+                          (or by the limit of the operator), even while fewer transfers are running. If
+                          unset, bandwidth is not limited.
                         type: integer
                         format: int64
                         maximum: 1048576
                         minimum: 1
                       concurrentRequests:
                         description: Maximum number of concurrent S3 requests of each transfer, check
-                          or garbage collection. A transfer also starts with this number, as far as the
-                          memory of its Job allows. If unset, it starts with about 6, and uses more while
-                          that makes it faster. In either case, SlowDown responses reduce the number.
+                          or garbage collection. If unset, the number adapts to the throughput. See docs/reference/transports.md.
                         type: integer
                         format: int64
                         maximum: 1000
@@ -2615,9 +2587,8 @@ spec:
                       suspend: false
                     properties:
                       interval:
-                        description: Interval between catalog syncs, for example 10m. The operator compares
-                          Completed VolumeBackups with the bank at the same interval, regardless of the
-                          other catalog settings.
+                        description: Interval between catalog syncs, for example 10m. It also applies
+                          to the search for lost backups, regardless of the other catalog settings.
                         type: string
                         default: 10m
                         maxLength: 24
@@ -2714,8 +2685,7 @@ spec:
                       suspend: false
                     properties:
                       interval:
-                        description: Interval between garbage collections, for example 24h. Garbage collection
-                          deletes the chunks of deleted and aborted backups.
+                        description: Interval between garbage collections, for example 24h.
                         type: string
                         default: 24h
                         maxLength: 24
@@ -2755,8 +2725,8 @@ spec:
                                 * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           level:
-                            description: 'Level of the BankChecks: Manifest, Existence, Sample or Full.
-                              Sample and Full read stored data, which some stores charge for.'
+                            description: Level of the BankChecks. Sample and Full read stored data, which
+                              some stores charge for.
                             type: string
                             default: Existence
                             enum:
@@ -2766,8 +2736,7 @@ spec:
                             - Full
                           samplePercent:
                             description: Percentage of chunks that each BankCheck reads at level Sample.
-                              Each BankCheck continues where the previous one ended, so all data is read
-                              after 100/samplePercent BankChecks.
+                              Each continues where the previous one ended.
                             type: integer
                             format: int64
                             maximum: 100
@@ -2833,8 +2802,7 @@ spec:
                         minimum: 1
                   at:
                     description: Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z.
-                      Use it to restore after objects were deleted or overwritten; `cinderbank bank history`
-                      helps to find the time. The bank is then read-only, regardless of accessMode.
+                      The bank is then read-only, regardless of accessMode. See docs/stolen-keys.md.
                     type: string
                     format: date-time
                   clusterBank:
@@ -2914,7 +2882,7 @@ spec:
                           maxLength: 317
                           minLength: 1
                         operator:
-                          description: 'How the label is tested: In, NotIn, Exists or DoesNotExist.'
+                          description: How the label is tested.
                           type: string
                           enum:
                           - In
@@ -2934,8 +2902,7 @@ spec:
                           > 0)
                     maxItems: 32
               mappings:
-                description: Default mappings of volume types, availability zones and StorageClasses for
-                  all restores and standbys.
+                description: Default mappings for all restores and standbys.
                 type: object
                 properties:
                   volumeType:
@@ -2982,8 +2949,7 @@ spec:
                 properties:
                   schedule:
                     description: Cron schedule with five fields (minute, hour, day of month, month, day
-                      of week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips
-                      a volume whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
+                      of week), or one of @hourly, @daily, @weekly, @monthly and @yearly. See docs/reference/policies.md.
                     type: string
                     maxLength: 128
                     minLength: 1
@@ -3007,21 +2973,19 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
                   suspend:
-                    description: Suspends scheduled runs. Skipped runs are not started later. A trigger
-                      still starts a run.
+                    description: Suspends scheduled runs. See docs/policies.md.
                     type: boolean
                   trigger:
                     description: Change it to any new text to start a run now. Once the VolumeBackups
                       of that run are created, status.lastTrigger has the same text (condition BackupsMade
-                      reports any that were rejected). If no volume is selected, the trigger waits. The
-                      run displaces no scheduled backup, and is kept for at least 48 hours.
+                      reports any that were rejected). If no volume is selected, the trigger waits.
                     type: string
                     maxLength: 256
                   retention:
                     description: Retention rules, which apply to each volume separately. A good backup
                       is kept if any keep rule matches it, or if there are no keep rules. If unset, all
                       good backups and the newest 3 failed backups of each volume are kept. In the bank
-                      of a ClusterBackupBank, the keep rules of its policy apply too.
+                      of a ClusterBackupBank, its keep rules apply too.
                     type: object
                     default:
                       minGood: 1
@@ -3116,29 +3080,23 @@ spec:
                         description: Creates VolumeBackups for the backups in status.earlierBackups. The
                           bank does not record which of them had spec.hold. With Keep, retention does
                           not delete adopted backups, so that you can set spec.hold again. With Prune,
-                          the retention rules apply to them, and the policy also takes over VolumeBackup
-                          objects that were restored with their status. If unset, nothing is adopted,
-                          and previously adopted backups are kept. The field has no effect while another
-                          cluster is active under the same site name.
+                          it applies to them. If unset, nothing is adopted, and previously adopted backups
+                          are kept. See docs/policies.md.
                         type: string
                         enum:
                         - Keep
                         - Prune
                       expireGoneAfter:
                         description: Deletes all backups of a volume after it has been missing from Cinder
-                          for this long, for example 90d or 6mo. Backups with spec.hold are kept. All
-                          backups are kept if the volume's PVC or name belongs to a new volume that was
-                          not restored from it. If unset, the last backups of a deleted volume do not
-                          expire.
+                          for this long, for example 90d or 6mo. docs/reference/policies.md has the exceptions.
+                          If unset, the last backups of a deleted volume do not expire.
                         type: string
                         maxLength: 30
                         x-kubernetes-validations:
                         - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                           rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   drill:
-                    description: Schedules drills (restore tests). A drill restores a backup of each volume
-                      into a scratch volume, compares it with the backup, and deletes the scratch volume.
-                      See docs/verification.md.
+                    description: Schedules drills (restore tests). See docs/verification.md.
                     type: object
                     properties:
                       interval:
@@ -3477,8 +3435,7 @@ spec:
                 maxItems: 50
               lastCheckTime:
                 description: When the operator last confirmed this status, which it does every five minutes.
-                  If it is more than 15 minutes ago, the operator is not working, and the other fields
-                  are out of date.
+                  After 15 minutes, the other fields are out of date.
                 type: string
                 format: date-time
               problems:
@@ -3535,7 +3492,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 40d51fe52d27ac68
+    cinderbank.io/schema-hash: ad03b20d9df76774
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4081,9 +4038,8 @@ spec:
                 type: string
                 maxLength: 26
               lockedUntil:
-                description: When the S3 Object Lock of the backup in this bank expires, according to
-                  its commit record. The field remains set after that time. Unset if the backup has no
-                  lock.
+                description: When the S3 Object Lock of the backup in this bank expires or has expired,
+                  according to its commit record. Unset if it has no lock.
                 type: string
                 format: date-time
               revision:
@@ -4112,7 +4068,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a97fcf4673b8a129
+    cinderbank.io/schema-hash: 1ae8278b68210b0b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4216,8 +4172,7 @@ spec:
             properties:
               schedule:
                 description: Cron schedule with five fields (minute, hour, day of month, month, day of
-                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. A run skips a volume
-                  whose previous backup is still running. For daylight saving time, see docs/reference/policies.md.
+                  week), or one of @hourly, @daily, @weekly, @monthly and @yearly. See docs/reference/policies.md.
                 type: string
                 maxLength: 128
                 minLength: 1
@@ -4253,20 +4208,17 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
-                description: Suspends scheduled runs. Skipped runs are not started later. A trigger still
-                  starts a run.
+                description: Suspends scheduled runs. See docs/policies.md.
                 type: boolean
               trigger:
                 description: Change it to any new text to start a run now. Once the VolumeBackups of that
                   run are created, status.lastTrigger has the same text (condition BackupsMade reports
-                  any that were rejected). If no volume is selected, the trigger waits. The run displaces
-                  no scheduled backup, and is kept for at least 48 hours.
+                  any that were rejected). If no volume is selected, the trigger waits.
                 type: string
                 maxLength: 256
               selector:
                 description: Selects the volumes to back up. A volume is selected if it matches any of
-                  the fields and does not match exclude. A run takes the snapshots close together, before
-                  it transfers any data. This field is required, unless group is set.
+                  the fields and does not match exclude. This field is required, unless group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -4298,7 +4250,7 @@ spec:
                     maxProperties: 32
                   persistentVolumeClaims:
                     description: Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org).
-                      Only the first 5000 matching PVCs, by name, are used.
+                      At most 5000 are used.
                     type: object
                     required:
                     - matchLabels
@@ -4347,22 +4299,20 @@ spec:
                         maxProperties: 32
                       rootDisks:
                         description: If true, the root disks of servers that boot from an image are backed
-                          up too. Nova copies each into a temporary image, and some clouds suspend the
-                          guest for that. If false, they are left out. If unset, they are left out, and
-                          the policy is not Ready while status.rootDisksLeftOut names a server.
+                          up too. Some clouds suspend the guest for that. If false, they are left out.
+                          If unset, they are left out, and the policy is not Ready while status.rootDisksLeftOut
+                          names a server.
                         type: boolean
                       skipEphemeralDisks:
-                        description: Nova cannot copy the ephemeral disks of a flavor. Unless this is
-                          true, the policy is not Ready while a selected server has one. Its other disks
-                          are backed up in either case.
+                        description: Unless this is true, the policy is not Ready while a selected server
+                          has an ephemeral disk, which Nova cannot copy.
                         type: boolean
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
                   remainingPVCs:
                     description: If true, selects the bound PVCs of this namespace that no other working
-                      policy selects. The default policy of a ClusterBackupBank comes last, and also selects
-                      the PVCs whose policy misses the cluster's objective.
+                      policy selects. See docs/reference/policies.md.
                     type: boolean
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
@@ -4397,7 +4347,7 @@ spec:
                         maxProperties: 32
                       persistentVolumeClaims:
                         description: Volumes of bound PersistentVolumeClaims in this namespace (driver
-                          cinder.csi.openstack.org). Only the first 5000 matching PVCs, by name, are used.
+                          cinder.csi.openstack.org). At most 5000 are used.
                         type: object
                         required:
                         - matchLabels
@@ -4462,8 +4412,7 @@ spec:
                     || has(self.servers) || has(self.remainingPVCs) && self.remainingPVCs
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
-                  that matches far too many. Volumes that already have backups of this policy come first,
-                  then the others by ID. Condition Ready says how many are left out.
+                  that matches far too many. Condition Ready says how many are left out.
                 type: integer
                 format: int64
                 default: 1000
@@ -4661,21 +4610,17 @@ spec:
                         minimum: 0
                       incremental:
                         description: Auto creates an incremental backup, which stores only the changes
-                          since this site's newest usable backup of the volume, if there is one. Every
-                          backup can still be restored or deleted independently. Full stores all data
-                          again.
+                          since this site's newest usable backup of the volume, if there is one. Full
+                          stores all data again.
                         type: string
                         default: Auto
                         enum:
                         - Auto
                         - Full
                       transport:
-                        description: How the volume is read. Ceph reads only the changed data of the snapshot,
-                          with a key that the administrator has configured. Device attaches a copy of
-                          the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
-                          and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
-                          Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
-                          in status.noCeph and status.noDevice. Qcow2 means Glance.
+                        description: How the volume is read. Auto uses the first of Ceph, Device and Glance
+                          that is possible. Raw and Vdi use Glance with that image format, and Qcow2 means
+                          Glance. See docs/transport.md.
                         type: string
                         default: Auto
                         enum:
@@ -4701,9 +4646,8 @@ spec:
                         - EscrowKey
                       rootDiskVolumeType:
                         description: Name or ID of an unencrypted volume type for the root disk of a server.
-                          The disk is read through a temporary volume of this type, and a restore treats
-                          it as the disk's original type. By default, Cinder chooses the type. Backups
-                          of volumes ignore this field.
+                          By default, Cinder chooses the type. Backups of volumes ignore this field. See
+                          docs/servers.md.
                         type: string
                         maxLength: 255
                         minLength: 1
@@ -4719,9 +4663,8 @@ spec:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
                       hooks:
-                        description: Commands that run in Pods of this namespace, in the listed order
-                          before the snapshots and in reverse order after them. They run once per set.
-                          The namespace and the Pods must allow hooks; see docs/hooks.md.
+                        description: Commands that run in Pods of this namespace, before and after the
+                          snapshots of a set. See docs/hooks.md.
                         type: array
                         items:
                           description: Commands that run in Pods before and after the snapshots.
@@ -4739,8 +4682,7 @@ spec:
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             podSelector:
                               description: Selects the Pods in which the hook runs. It must match 1 to
-                                16 running Pods. The hook starts in all of them in parallel, once all
-                                of them are able to run it.
+                                16 running Pods. The hook runs in all of them in parallel.
                               type: object
                               required:
                               - matchLabels
@@ -4800,8 +4742,7 @@ spec:
                                   + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
                               description: Maximum time that the application stays frozen after `before`.
-                                The container then thaws it automatically, even if the operator is down.
-                                This counts as a hook error.
+                                The container then thaws it automatically. This counts as a hook error.
                               type: string
                               default: 2m
                               maxLength: 24
@@ -4831,9 +4772,8 @@ spec:
                         - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
-                        description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made
-                          or deleted, and the condition Copied is False. A policy with this field makes
-                          backups, but deletes nothing and is not Ready.'
+                        description: 'Not supported: use spec.copyTo of the BackupBank. The field makes
+                          no copies, and stops the retention of a policy. See docs/copies.md.'
                         type: array
                         items:
                           description: Another bank that gets a copy of the backup.
@@ -4869,7 +4809,7 @@ spec:
                 description: Retention rules, which apply to each volume separately. A good backup is
                   kept if any keep rule matches it, or if there are no keep rules. If unset, all good
                   backups and the newest 3 failed backups of each volume are kept. In the bank of a ClusterBackupBank,
-                  the keep rules of its policy apply too.
+                  its keep rules apply too.
                 type: object
                 default:
                   minGood: 1
@@ -4962,29 +4902,25 @@ spec:
                   adopt:
                     description: Creates VolumeBackups for the backups in status.earlierBackups. The bank
                       does not record which of them had spec.hold. With Keep, retention does not delete
-                      adopted backups, so that you can set spec.hold again. With Prune, the retention
-                      rules apply to them, and the policy also takes over VolumeBackup objects that were
-                      restored with their status. If unset, nothing is adopted, and previously adopted
-                      backups are kept. The field has no effect while another cluster is active under
-                      the same site name.
+                      adopted backups, so that you can set spec.hold again. With Prune, it applies to
+                      them. If unset, nothing is adopted, and previously adopted backups are kept. See
+                      docs/policies.md.
                     type: string
                     enum:
                     - Keep
                     - Prune
                   expireGoneAfter:
                     description: Deletes all backups of a volume after it has been missing from Cinder
-                      for this long, for example 90d or 6mo. Backups with spec.hold are kept. All backups
-                      are kept if the volume's PVC or name belongs to a new volume that was not restored
-                      from it. If unset, the last backups of a deleted volume do not expire.
+                      for this long, for example 90d or 6mo. docs/reference/policies.md has the exceptions.
+                      If unset, the last backups of a deleted volume do not expire.
                     type: string
                     maxLength: 30
                     x-kubernetes-validations:
                     - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
                       rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
-                description: How failed backups are retried before the next run. By default they are retried
-                  three times, after 10, 40 and 160 minutes. The volumes of a server are retried together.
-                  If the policy has hooks, all volumes are.
+                description: How failed backups are retried before the next run. The volumes of a server
+                  are retried together. If the policy has hooks, all volumes are.
                 type: object
                 properties:
                   limit:
@@ -5009,9 +4945,7 @@ spec:
                         + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                         ''))].all(s, s >= 1 && s <= 2592000)
               drill:
-                description: Schedules drills (restore tests). A drill restores a backup of each volume
-                  into a scratch volume, compares it with the backup, and deletes the scratch volume.
-                  See docs/verification.md.
+                description: Schedules drills (restore tests). See docs/verification.md.
                 type: object
                 properties:
                   interval:
@@ -5070,9 +5004,7 @@ spec:
                     maximum: 100
                     minimum: 0
               restore:
-                description: How to populate a new PVC whose dataSourceRef names this policy. By default
-                  it is populated from the newest backup of a PVC with the same namespace and name, from
-                  any site. See docs/restore-pvc.md.
+                description: How to populate a new PVC whose dataSourceRef names this policy. See docs/restore-pvc.md.
                 type: object
                 properties:
                   bankRef:
@@ -5269,9 +5201,8 @@ spec:
                   restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
                   good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
-                  present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
-                  whose own policy misses the cluster's objective. Suspended is present only while the
-                  whole namespace is suspended (docs/suspend.md).
+                  present, and False, only while a default policy stands in for a team's policy. Suspended
+                  is present only while the whole namespace is suspended (docs/suspend.md).
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
@@ -5724,7 +5655,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 14bf4d4417b1e58f
+    cinderbank.io/schema-hash: 382e7ba595d4a838
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5874,9 +5805,8 @@ spec:
                     - message: must be a snapshot's UUID, as shown by `openstack volume snapshot list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                   rootDiskOf:
-                    description: ID of a server that boots from an image. Nova copies its root disk into
-                      a temporary image, and some clouds suspend the guest for that. The disk is restored
-                      as a bootable volume. See docs/servers.md.
+                    description: ID of a server that boots from an image. Its root disk is backed up,
+                      and some clouds suspend the guest for that. See docs/servers.md.
                     type: string
                     maxLength: 36
                     x-kubernetes-validations:
@@ -6303,20 +6233,16 @@ spec:
                 minimum: 0
               incremental:
                 description: Auto creates an incremental backup, which stores only the changes since this
-                  site's newest usable backup of the volume, if there is one. Every backup can still be
-                  restored or deleted independently. Full stores all data again.
+                  site's newest usable backup of the volume, if there is one. Full stores all data again.
                 type: string
                 default: Auto
                 enum:
                 - Auto
                 - Full
               transport:
-                description: How the volume is read. Ceph reads only the changed data of the snapshot,
-                  with a key that the administrator has configured. Device attaches a copy of the volume
-                  to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
-                  only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
-                  and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
-                  Qcow2 means Glance.
+                description: How the volume is read. Auto uses the first of Ceph, Device and Glance that
+                  is possible. Raw and Vdi use Glance with that image format, and Qcow2 means Glance.
+                  See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -6341,10 +6267,8 @@ spec:
                 - Refuse
                 - EscrowKey
               rootDiskVolumeType:
-                description: Name or ID of an unencrypted volume type for the root disk of a server. The
-                  disk is read through a temporary volume of this type, and a restore treats it as the
-                  disk's original type. By default, Cinder chooses the type. Backups of volumes ignore
-                  this field.
+                description: Name or ID of an unencrypted volume type for the root disk of a server. By
+                  default, Cinder chooses the type. Backups of volumes ignore this field. See docs/servers.md.
                 type: string
                 maxLength: 255
                 minLength: 1
@@ -6386,9 +6310,8 @@ spec:
                       and Consistent are then False.
                     type: boolean
               hooks:
-                description: Commands that run in Pods of this namespace, in the listed order before the
-                  snapshots and in reverse order after them. They run once per set. The namespace and
-                  the Pods must allow hooks; see docs/hooks.md.
+                description: Commands that run in Pods of this namespace, before and after the snapshots
+                  of a set. See docs/hooks.md.
                 type: array
                 items:
                   description: Commands that run in Pods before and after the snapshots.
@@ -6406,8 +6329,7 @@ spec:
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     podSelector:
                       description: Selects the Pods in which the hook runs. It must match 1 to 16 running
-                        Pods. The hook starts in all of them in parallel, once all of them are able to
-                        run it.
+                        Pods. The hook runs in all of them in parallel.
                       type: object
                       required:
                       - matchLabels
@@ -6466,8 +6388,7 @@ spec:
                           ''))].all(s, s >= 1 && s <= 2592000)
                     maxFreeze:
                       description: Maximum time that the application stays frozen after `before`. The
-                        container then thaws it automatically, even if the operator is down. This counts
-                        as a hook error.
+                        container then thaws it automatically. This counts as a hook error.
                       type: string
                       default: 2m
                       maxLength: 24
@@ -6496,9 +6417,8 @@ spec:
                 - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
-                description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted,
-                  and the condition Copied is False. A policy with this field makes backups, but deletes
-                  nothing and is not Ready.'
+                description: 'Not supported: use spec.copyTo of the BackupBank. The field makes no copies,
+                  and stops the retention of a policy. See docs/copies.md.'
                 type: array
                 items:
                   description: Another bank that gets a copy of the backup.
@@ -6758,10 +6678,9 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
-                  a VolumeBackup it is chosen before anything is created; with the name of the site it
-                  identifies the backup at every other site. For a VolumeRestore it is the backup that
-                  is restored.'
+                description: ID of the backup in the bank. IDs sort by time. For a VolumeBackup it is
+                  chosen before anything is created; with the name of the site it identifies the backup
+                  at every other site. For a VolumeRestore it is the backup that is restored.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -6983,8 +6902,8 @@ spec:
                     type: object
                     properties:
                       kind:
-                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
-                          Controller, Pod (for an ephemeral volume) or Unknown.'
+                        description: Kind of creator. Manifest means a StatefulSet or a deployment tool,
+                          and Pod an ephemeral volume.
                         type: string
                         default: Unknown
                         enum:
@@ -7032,8 +6951,7 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Ceph, Device, or the image format in which the data
-                  passes through Glance.'
+                description: The transport in use. For Glance, it is the image format.
                 type: string
                 enum:
                 - Ceph
@@ -7291,8 +7209,8 @@ spec:
                 pattern: ^[a-z0-9]+:[0-9a-f]+$
               baseBackupID:
                 description: ID of the earlier backup, of this volume or a related one, that this incremental
-                  backup was deduplicated against; see progress.bytesReused. That backup can be deleted
-                  at any time without affecting this one.
+                  backup was deduplicated against; see progress.bytesReused. A restore does not need that
+                  backup.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -7300,9 +7218,8 @@ spec:
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               lockedUntil:
-                description: When the S3 Object Lock of the backup expires, according to its commit record.
-                  The field remains set after that time. Unset if the BackupBank had no spec.lock when
-                  the backup was created.
+                description: When the S3 Object Lock of the backup expires or has expired, according to
+                  its commit record. Unset if it has no lock.
                 type: string
                 format: date-time
               loss:
@@ -7443,8 +7360,7 @@ spec:
                 maxLength: 262144
               missedChange:
                 description: Set if the Ceph transport found changed data that Ceph had reported as unchanged.
-                  This backup then reads the whole volume. The text names the earlier backups that may
-                  contain outdated data.
+                  The text names the earlier backups that may contain outdated data.
                 type: string
                 maxLength: 1024
               sourceParent:
@@ -7646,7 +7562,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 20de3cc21f1a6da1
+    cinderbank.io/schema-hash: c3986f056b11d1a6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7796,8 +7712,7 @@ spec:
                                 as openstack
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                       backupID:
-                        description: 'ID of the backup: 26 letters and digits, as in status.backupID of
-                          its VolumeBackup.'
+                        description: ID of the backup.
                         type: string
                         maxLength: 26
                         x-kubernetes-validations:
@@ -7814,8 +7729,7 @@ spec:
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                       selector:
                         description: Selects the newest backup that matches all of these criteria, as
-                          an alternative to backupID. The selector is evaluated once, and status.resolved
-                          shows the result.
+                          an alternative to backupID. status.resolved shows the result.
                         type: object
                         properties:
                           volumeID:
@@ -7828,8 +7742,7 @@ spec:
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
                             description: Name that the volume had in its newest backup at or before asOf.
-                              If a restored volume has replaced that volume, the name refers to the replacement.
-                              The restore fails if other volumes also match.
+                              The name is followed across restores; see docs/restore.md.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -8011,9 +7924,9 @@ spec:
                     type: string
                     maxLength: 255
                   volumeType:
-                    description: Volume type at this site, for example ssd. Defaults to the type that
-                      spec.mappings gives for the backed-up volume's type, then to the type with the same
-                      name, then to the cloud's default type, with a warning in status.placement.warnings.
+                    description: Volume type at this site, for example ssd. Defaults to the type from
+                      spec.mappings, then to the type with the original name, then to the cloud's default
+                      type.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -8083,9 +7996,9 @@ spec:
                           - ReadWriteOncePod
                         maxItems: 4
                       volumeMode:
-                        description: 'Volume mode of the PVC: Filesystem or Block. Defaults to that of
-                          the existing PVC, then to that of the backed-up PVC, then to Filesystem. Unless
-                          you set it, a backup in which no file system is found is not restored as Filesystem.'
+                        description: Volume mode of the PVC. Defaults to that of the existing PVC, then
+                          to that of the backed-up PVC, then to Filesystem. A backup without a file system
+                          may require this field.
                         type: string
                         enum:
                         - Filesystem
@@ -8104,9 +8017,8 @@ spec:
                         - btrfs
                       reclaimPolicy:
                         description: 'What happens to the Cinder volume when the PVC is deleted: Retain
-                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume.
-                          Otherwise a PVC with the name of the backed-up one gets the policy that the
-                          backup records, or else Retain. A copy under another name gets that of the StorageClass.'
+                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
+                          the backup or the StorageClass; see docs/reference/pvcs.md.'
                         type: string
                         default: Retain
                         enum:
@@ -8114,11 +8026,10 @@ spec:
                         - Retain
                         - Inherit
                       mode:
-                        description: 'How the PVC gets the volume. Create (the default) creates the PVC.
+                        description: How the PVC gets the volume. Create (the default) creates the PVC.
                           Reserve reserves the volume for a PVC with this name, and waits until one is
-                          bound to it. Replace performs an in-place restore (rollback): it restores while
-                          the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The
-                          old volume is retained. See docs/rollback.md.'
+                          bound to it. Replace performs an in-place restore (rollback), which restarts
+                          the Pods and retains the old volume. See docs/rollback.md.
                         type: string
                         enum:
                         - Create
@@ -8159,8 +8070,8 @@ spec:
                     - message: set needs the mode Replace
                       rule: (has(self.mode) && self.mode == 'Replace') || !has(self.set)
               mappings:
-                description: Maps volume types, availability zones and StorageClasses of the original
-                  site to those of this site. spec.target takes precedence.
+                description: Maps the names of the original site to those of this site. spec.target takes
+                  precedence.
                 type: object
                 properties:
                   volumeType:
@@ -8204,10 +8115,8 @@ spec:
                   reason that the real restore would fail with.
                 type: boolean
               drill:
-                description: If true, the restore is a drill (restore test). The operator restores into
-                  a scratch volume, compares it with the backup byte by byte, and deletes it. The condition
-                  Verified shows the result. In spec.target, only volumeType and availabilityZone may
-                  be set. See docs/verification.md.
+                description: If true, the restore is a drill (restore test). The condition Verified shows
+                  the result. In spec.target, only volumeType and availabilityZone may be set. See docs/verification.md.
                 type: boolean
               onDelete:
                 description: 'What happens to the restored volume when this object is deleted: Detach
@@ -8218,13 +8127,10 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: How the volume is written. Ceph writes its RBD image, with a key that the
-                  administrator has configured. Device attaches it to a Job. Raw and Qcow2 create it from
-                  a Glance image of that format, and a Qcow2 image contains only used data. Glance chooses
-                  between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
-                  with the reasons in status.noCeph and status.noDevice. A backup whose content looks
-                  like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage backend
-                  such as Ceph. See docs/transport.md.
+                description: How the volume is written. Auto uses the first of Ceph, Device and Glance
+                  that is possible. Raw and Qcow2 use Glance with that image format. A backup whose content
+                  looks like a disk image (other than LUKS) requires Ceph, Device, or Qcow2 with a storage
+                  backend such as Ceph. See docs/transport.md.
                 type: string
                 default: Auto
                 enum:
@@ -8241,10 +8147,9 @@ spec:
                 type: boolean
               standby:
                 description: Whether the restore takes the volume of a VolumeStandby. Auto (the default)
-                  takes one of the same namespace, project, volume type and zone, and applies what is
-                  missing. Never leaves the standby alone, for a practice restore. AsIs takes the standby's
-                  recovery point without reading the bank. Update is set only by a VolumeStandby. See
-                  docs/standby.md.
+                  takes one that fits, and applies what is missing. Never leaves the standby alone, for
+                  a practice restore. AsIs takes the standby's recovery point without reading the bank.
+                  Update is set only by a VolumeStandby. See docs/standby.md.
                 type: string
                 enum:
                 - Auto
@@ -8253,19 +8158,15 @@ spec:
                 - Update
               allowUnverified:
                 description: With standby AsIs, also takes a volume whose record in Cinder has changed
-                  since its last update. Somebody may have written to such a volume, but some storage
-                  drivers also change all records when they start.
+                  since its last update. Somebody may have written to such a volume.
                 type: boolean
               delta:
                 description: If true, the new volume starts as a clone of a local volume, and only the
-                  chunks that differ from the backup are downloaded. That volume is never written. If
-                  it cannot be used, the restore is a full one, with the warning DeltaNotUsed in status.placement.
-                  See docs/delta.md.
+                  chunks that differ are downloaded. See docs/delta.md.
                 type: boolean
               deltaFrom:
                 description: Name or ID of the volume to clone. It implies delta, unless that is false.
-                  Defaults to the volume of the PVC that is replaced, then to the backed-up volume, then
-                  to another volume of its lineage in this project.
+                  docs/delta.md says which one is cloned by default.
                 type: string
                 maxLength: 255
                 minLength: 1
@@ -8591,10 +8492,9 @@ spec:
                     format: int64
                     minimum: 0
               backupID:
-                description: 'ID of the backup in the bank: 26 letters and digits that sort by time. For
-                  a VolumeBackup it is chosen before anything is created; with the name of the site it
-                  identifies the backup at every other site. For a VolumeRestore it is the backup that
-                  is restored.'
+                description: ID of the backup in the bank. IDs sort by time. For a VolumeBackup it is
+                  chosen before anything is created; with the name of the site it identifies the backup
+                  at every other site. For a VolumeRestore it is the backup that is restored.
                 type: string
                 maxLength: 26
                 x-kubernetes-validations:
@@ -8816,8 +8716,8 @@ spec:
                     type: object
                     properties:
                       kind:
-                        description: 'Kind of creator: Manifest (a StatefulSet or a deployment tool),
-                          Controller, Pod (for an ephemeral volume) or Unknown.'
+                        description: Kind of creator. Manifest means a StatefulSet or a deployment tool,
+                          and Pod an ephemeral volume.
                         type: string
                         default: Unknown
                         enum:
@@ -8865,8 +8765,7 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'The transport in use: Ceph, Device, or the image format in which the data
-                  passes through Glance.'
+                description: The transport in use. For Glance, it is the image format.
                 type: string
                 enum:
                 - Ceph
@@ -9165,8 +9064,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 100
               resolved:
-                description: The backup that spec.source names. It is determined once, before anything
-                  is created.
+                description: The backup that spec.source names.
                 type: object
                 required:
                 - backupID
@@ -9343,9 +9241,8 @@ spec:
                     type: string
                     maxLength: 1024
                   availabilityZoneWhy:
-                    description: Why this availability zone was chosen. The value is Requested (set in
-                      spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),
-                      Claim (required by the PVC) or Default (chosen by the cloud).
+                    description: Why this availability zone was chosen. The values mean the same as in
+                      volumeTypeWhy.
                     type: string
                     enum:
                     - Requested
@@ -9758,7 +9655,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a5241b3d16097dfa
+    cinderbank.io/schema-hash: ad0acf76cc9d63e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9972,9 +9869,8 @@ spec:
                 maxLength: 255
                 minLength: 1
               mappings:
-                description: Maps volume types, availability zones and StorageClasses of the original
-                  site to those of this site. Use the same mappings in the restore, because it takes only
-                  a standby volume of the type and zone that it needs.
+                description: Maps the names of the original site to those of this site. Use the same mappings
+                  in the restore.
                 type: object
                 properties:
                   volumeType:
@@ -10014,8 +9910,7 @@ spec:
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               delta:
                 description: If true, a new standby volume starts as a clone of a volume of the same lineage
-                  in this project, such as the one that this site used before a failover. Only the chunks
-                  that differ are downloaded. See docs/delta.md.
+                  in this project. See docs/delta.md.
                 type: boolean
               interval:
                 description: How often the bank is checked for new backups. Values below 5s count as 5s.
@@ -10031,8 +9926,7 @@ spec:
                     ''))].all(s, s >= 1 && s <= 2592000)
               maxLag:
                 description: Ready is False while the data of a volume is older than this, for example
-                  2h. If unset, the lag does not affect Ready, and the alert CinderbankStandbyLagging
-                  fires after 26 hours.
+                  2h. If unset, the lag does not affect Ready.
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
@@ -10205,8 +10099,8 @@ spec:
                             maxLength: 1024
                           maxProperties: 32
                     state:
-                      description: Filling, Current, Updating, Modified (possibly written by somebody
-                        else), InUse, Failed, HandingOver or UsedUp.
+                      description: State of the standby volume. Modified means that somebody else may
+                        have written to it.
                       type: string
                       default: Filling
                       enum:

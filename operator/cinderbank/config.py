@@ -77,11 +77,9 @@ class Settings(BaseModel):
     `processes`, they run in the operator's Pod and stop with it. `auto` selects `kubernetes` if the operator runs in a
     Pod, and otherwise `processes`."""
     max_concurrent_transfers: int | None = Field(default=None, ge=1, le=1000)
-    """Maximum number of concurrent transfers of one namespace. One additional transfer may run for another namespace.
-    In a cluster with a ClusterBackupBank, the backups of one namespace get at most half of all transfers.
-    Other backups and restores wait in phase Queued. Defaults to 8 with Kubernetes Jobs and 2 with processes. Each
-    transfer uses about 180 MiB of memory (up to 400 MiB if more parallel requests pay off), and more than one CPU if
-    available."""
+    """Maximum number of concurrent transfers of one namespace. docs/reference/timeouts.md has the limits that follow
+    from it. Defaults to 8 with Kubernetes Jobs and 2 with processes. Each transfer uses about 180 MiB of memory, or
+    more if that pays off; see docs/sizing.md."""
     resync_interval_seconds: PositiveSeconds = 600
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is
     interrupted for too long loses deletions."""
@@ -97,9 +95,9 @@ class Settings(BaseModel):
     S3 clients are kept for each namespace that has BackupBanks."""
     cloud_requests_per_second: float = Field(default=DEFAULT_CLOUD_REQUESTS_PER_SECOND, ge=1, le=10_000)
     """Rate limit in requests per second for each OpenStack endpoint (host and port), shared by all namespaces. After an
-    idle period, a burst of that many additional requests is allowed. The rate is reduced while the cloud responds with
-    429, 503 or Retry-After. Public clouds allow a project about 20 requests per second, and the default leaves half of
-    that for other clients, such as the Cinder CSI driver. Raise it for a cloud without such limits."""
+    idle period, a burst of that many additional requests is allowed. Public clouds allow a project about 20 requests
+    per second, and the default leaves half of that for other clients, such as the Cinder CSI driver. See
+    docs/reference/timeouts.md."""
     shutdown_grace_seconds: PositiveSeconds = 20
     """How long the operator waits for current work after SIGTERM. The grace period of the Pod must be longer."""
 
@@ -108,10 +106,9 @@ class Settings(BaseModel):
     PersistentVolumes (spec.target.persistentVolumeClaim of a VolumeRestore). List those that this cluster's Cinder CSI
     driver uses. If empty, no cloud is allowed. See docs/restore-pvc.md."""
     devices: bool = False
-    """If `true`, Jobs read and write volumes as block devices where possible, which is faster than Glance for large
-    amounts of data. It requires Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the RBAC permissions in
-    deploy/devices.yaml. The chart's value `devices.enabled` sets it and grants the permissions. See
-    docs/transport.md."""
+    """If `true`, Jobs read and write volumes as block devices where possible. It requires Kubernetes Jobs,
+    `CINDERBANK_CSI_AUTH_URLS` and the RBAC permissions in deploy/devices.yaml. The chart's value `devices.enabled` sets
+    it and grants the permissions. See docs/transport.md."""
     ceph_clusters: tuple[CephCluster, ...] = ()
     """The Ceph clusters for the Ceph transport, as a JSON list. Each has `name`, `authURL` (the Keystone of its cloud),
     `namespaces` (which may use it), `directory` (with ceph.conf, read.keyring, and optionally write.keyring and cacert),
@@ -120,9 +117,8 @@ class Settings(BaseModel):
     """If `true`, the Device transport is used even if no node is in the availability zone of the volume. Set it if Nova
     has `cross_az_attach` enabled, as in clouds with different zones for volumes and servers."""
     denied_networks: tuple[IPv4Network | IPv6Network, ...] = ()
-    """Comma-separated networks, such as `10.96.0.0/12`, in which OpenStack and S3 endpoints are denied. List the
-    networks that the operator can reach but its users should not. Link-local addresses and cloud metadata services are
-    always denied. See docs/security.md."""
+    """Comma-separated networks, such as `10.96.0.0/12`, in which OpenStack and S3 endpoints are denied. List those that
+    the operator can reach but its users should not. See docs/security.md."""
     allow_loopback: bool = False
     """If `true`, an OpenStack or S3 endpoint may have a loopback address, such as a proxy in the operator's Pod. This
     requires `CINDERBANK_JOB_RUNNER=processes`, because Jobs run in separate Pods."""

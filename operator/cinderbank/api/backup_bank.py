@@ -65,8 +65,8 @@ class CatalogSpec(ApiModel):
     """Settings of the catalog, which mirrors the newest backups of all sites as RecoveryPoint objects."""
 
     interval: Duration = "10m"
-    """Interval between catalog syncs, for example 10m. The operator compares Completed VolumeBackups with the bank at
-    the same interval, regardless of the other catalog settings."""
+    """Interval between catalog syncs, for example 10m. It also applies to the search for lost backups, regardless of
+    the other catalog settings."""
     max_entries: Annotated[int, Field(ge=0, le=MAX_CATALOG_ENTRIES)] = DEFAULT_MAX_ENTRIES
     """Maximum number of RecoveryPoints, not counting those that everyVolume adds. The newest backups that match the
     selector get one. The value 0 disables all RecoveryPoints."""
@@ -223,9 +223,9 @@ class S3(ApiModel):
     """S3 storage class of new chunks, for example STANDARD_IA. The class must allow immediate reads, so archive classes
     are not supported. Other objects are small and use the default class."""
     listing_consistency: ListingConsistency | None = None
-    """Eventual keeps deletions safe on an object store whose listings can be up to a week behind. The space of a deleted
-    backup is then freed after 8 days. Strong confirms that listings are current. If unset, OpenStack Swift is treated as
-    Eventual, and all other object stores as Strong."""
+    """Eventual keeps deletions safe on an object store whose listings can be up to a week behind. Strong confirms that
+    listings are current. If unset, OpenStack Swift is treated as Eventual, and all other object stores as Strong. See
+    docs/stores.md."""
 
     @model_validator(mode="after")
     def _require_one_credential_source(self) -> Self:
@@ -279,19 +279,16 @@ class ScheduledCheck(ApiModel):
     interval: Duration = "168h"
     """Interval between BankChecks, for example 168h."""
     level: CheckLevel = CheckLevel.EXISTENCE
-    """Level of the BankChecks: Manifest, Existence, Sample or Full. Sample and Full read stored data, which some stores
-    charge for."""
+    """Level of the BankChecks. Sample and Full read stored data, which some stores charge for."""
     sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
-    """Percentage of chunks that each BankCheck reads at level Sample. Each BankCheck continues where the previous one
-    ended, so all data is read after 100/samplePercent BankChecks."""
+    """Percentage of chunks that each BankCheck reads at level Sample. Each continues where the previous one ended."""
 
 
 class Maintenance(ApiModel):
     """Periodic checks and garbage collection, which deletes the chunks of deleted and aborted backups."""
 
     interval: Duration = "24h"
-    """Interval between garbage collections, for example 24h. Garbage collection deletes the chunks of deleted and
-    aborted backups."""
+    """Interval between garbage collections, for example 24h."""
     max_delete_percent: Annotated[int, Field(ge=1, le=100)] = 50
     """Safety limit for garbage collection. If it would delete more than this percentage of all chunks, it deletes
     nothing and reports an error."""
@@ -312,12 +309,10 @@ class BankLimits(ApiModel):
     bandwidth_mib_per_second: Annotated[int, Field(ge=1, le=1 << 20)] | None = None
     """Maximum total bandwidth between this operator and the bank, in MiB per second in each direction. Each transfer
     gets this value divided by concurrentTransfers (or by the limit of the operator), even while fewer transfers are
-    running. A value that is too low for a transfer to finish is rejected with the reason LimitsTooLow. If unset,
-    bandwidth is not limited."""
+    running. If unset, bandwidth is not limited."""
     concurrent_requests: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Maximum number of concurrent S3 requests of each transfer, check or garbage collection. A transfer also starts
-    with this number, as far as the memory of its Job allows. If unset, it starts with about 6, and uses more while that
-    makes it faster. In either case, SlowDown responses reduce the number."""
+    """Maximum number of concurrent S3 requests of each transfer, check or garbage collection. If unset, the number
+    adapts to the throughput. See docs/reference/transports.md."""
 
 
 class PlainCopy(StrEnum):
@@ -368,20 +363,17 @@ class BackupBankSpec(ApiModel):
     """Encrypts new backups on the client side with AES-256-GCM. Can be added later, but not removed. If unset, backups
     are stored unencrypted."""
     chunk_size_mib: Annotated[Literal[1, 2, 4, 8, 16], Field(json_schema_extra={"type": "integer"})] = 4
-    """Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16). Small chunks deduplicate better, and
-    large chunks need fewer requests. A change applies to new backups."""
+    """Size in MiB of the chunks that a volume is split into. Small chunks deduplicate better, and large chunks need
+    fewer requests. A change applies to new backups."""
     patches: bool | None = None
-    """If true, new backups store only the changed blocks of a chunk. If unset, patches are enabled if the bank was
-    created with them, as all new banks are. Before you enable them in an older bank, upgrade every site that uses it,
-    because versions before 0.3.0 cannot read such backups."""
+    """If true, new backups store only the changed blocks of a chunk. New banks have patches by default. For an older
+    bank, read docs/banks.md first."""
     families: bool | None = None
-    """If true, the first backup of a restored, moved or cloned volume reuses the chunks of a related volume. If unset,
-    families are enabled if the bank was created with them, as all new banks are. Before you enable them in an older
-    bank, upgrade every site that uses it: the garbage collection of versions before 0.7.0 stops in such a bank."""
+    """If true, the first backup of a restored, moved or cloned volume reuses the chunks of a related volume. New banks
+    have families by default. For an older bank, read docs/banks.md first."""
     read_back_days: Annotated[int, Field(ge=0, le=MAX_READ_BACK_DAYS)] = DEFAULT_READ_BACK_DAYS
     """Number of days in which the backups of a volume read back all the chunks that they reuse, and store damaged ones
-    again. This downloads about one full backup of each volume in that time. The value 0 turns it off. Chunks in a
-    storage class with retrieval fees are never read back."""
+    again. The value 0 turns it off. docs/verification.md has the cost."""
     limits: BankLimits = BankLimits()
     """Limits for the transfers of this bank. A change applies to new transfers."""
     validation: Validation = Validation()
@@ -398,9 +390,8 @@ class BackupBankSpec(ApiModel):
     credentials cannot destroy it. The bucket must have Object Lock enabled. A change does not affect existing locks. If
     unset, nothing is locked."""
     at: Time | None = None
-    """Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z. Use it to restore after
-    objects were deleted or overwritten; `cinderbank bank history` helps to find the time. The bank is then read-only,
-    regardless of accessMode."""
+    """Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z. The bank is then read-only,
+    regardless of accessMode. See docs/stolen-keys.md."""
     cluster_bank: ObjectName | None = None
     """The ClusterBackupBank that maintains this object. The operator sets it, reads the Secrets from its own namespace,
     and reverts all changes of this spec."""

@@ -66,8 +66,7 @@ class BankCheckSpec(ApiModel):
     """ID of a single backup to check. If unset, all backups of all sites are checked."""
     level: CheckLevel = CheckLevel.EXISTENCE
     """Depth of the check. Manifest checks the commit record, manifest and index of each backup. Existence also checks
-    that every chunk exists. Sample also reads and verifies samplePercent of the chunks. Full reads and verifies every
-    chunk once."""
+    that every chunk exists. Sample also verifies samplePercent of the chunks, and Full all of them."""
     sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
     """Percentage of chunks to read at level Sample."""
 
@@ -98,8 +97,7 @@ class CheckProgressStatus(ApiModel):
     damaged: Count
     """Number of damaged backups."""
     unchecked: Count
-    """Number of backups that could not be checked, because a key is missing, the object store has archived them, or a
-    newer version of cinderbank wrote them."""
+    """Number of backups that could not be checked; status.damaged has the causes."""
     chunks: Count
     """Number of chunks whose existence was checked; each counts once."""
     chunks_read: Count
@@ -118,7 +116,7 @@ class DamagedBackupStatus(ApiModel):
     volume_id: Annotated[str, Field(max_length=36)]
     """ID of the volume in Cinder."""
     outcome: Literal["damaged", "unchecked"]
-    """The value is damaged, or unchecked if the backup could not be checked."""
+    """Whether the backup is damaged, or could not be checked."""
     problem: Annotated[str, TruncateTo(512)]
     """Description of the problem."""
     lost_bytes: Count = 0
@@ -141,8 +139,8 @@ class BankCheckStatus(ApiModel):
     observed_generation: Count | None = None
     """The metadata.generation that this status describes."""
     phase: Literal["Pending", "Running", "Completed", "Failed"] | None = None
-    """The phase is Pending, Running, and then Completed or Failed. Completed means that the check ran, even if it found
-    damage. Failed means that it could not run."""
+    """Current phase. Completed means that the check ran, even if it found damage. Failed means that it could not
+    run."""
     conditions: Conditions | None = None
     """Ready is True once the phase is Completed, and Intact then says whether all backups are intact. Reconciling is
     True while the check is running or being retried. Stalled is True if manual action is needed."""

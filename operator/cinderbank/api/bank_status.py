@@ -62,11 +62,11 @@ class CountsStatus(ApiModel):
     backups: Count
     """Number of backups, counted up to 100000."""
     stored_bytes: Count | None = None
-    """Bytes that these backups added to the bank when they were made. This is not the size of the bank, which is
-    status.size: chunks of deleted backups that later backups still use are not counted. In a bank with many backups it
-    takes several validations until this is known."""
+    """Bytes that these backups added to the bank when they were made. Unlike in status.size, chunks of deleted backups
+    that later backups still use are not counted. In a bank with many backups it takes several validations until this is
+    known."""
     stored: Annotated[str, Field(max_length=32)] | None = None
-    """The bytes that these backups added (storedBytes) in human-readable form, for example 1.2 TiB."""
+    """storedBytes in human-readable form, for example 1.2 TiB."""
     newest_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """ID of the newest backup."""
     newest_snapshot_time: Time | None = None
@@ -135,8 +135,8 @@ class MaintenanceStatus(ApiModel):
     complete: bool = True
     """False if unused data remains. The next garbage collection continues with it."""
     deferred_backups: Count | None = None
-    """Number of deleted backups that still use space, because listings of the object store can be stale. Garbage
-    collection frees it 8 days after the deletion. Unset if there are none."""
+    """Number of deleted backups that still use space, because listings of the object store can be stale. Unset if there
+    are none."""
     kept_volumes: Count = 0
     """Number of volumes that were skipped because metadata that may refer to their chunks is missing or unreadable. The
     next garbage collection tries again."""
@@ -217,12 +217,11 @@ class BackupBankStatus(ApiModel):
     """Set if a ClusterBackupBank provides this bank, and the name of the namespace has had another owner, whose backups
     are hidden until an administrator grants them. The counts and the catalog leave them out, and size is unset."""
     writer_id: Annotated[str, Field(max_length=64)] | None = None
-    """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or the UID of this
-    BackupBank if the operator may not read that namespace."""
+    """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or of this BackupBank if
+    the operator may not read that namespace."""
     concurrent_writers: Annotated[tuple[Annotated[str, Field(max_length=64)], ...], Field(max_length=16)] | None = None
     """Other clusters that have written under the same site name while this BackupBank was writing. Each is listed for
-    30 days after its last write. During that time it may own backups, so only backups that this namespace created are
-    deleted."""
+    30 days after its last write, and may own backups for that long."""
     format_version: Count | None = None
     """For internal use. Version of the bank's format, for example 1."""
     patches: bool | None = None

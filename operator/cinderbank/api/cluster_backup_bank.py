@@ -51,7 +51,7 @@ class LabelRequirement(ApiModel):
     key: Annotated[str, Field(min_length=1, max_length=317)]
     """Name of the label. Every namespace has its own name in the label kubernetes.io/metadata.name."""
     operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
-    """How the label is tested: In, NotIn, Exists or DoesNotExist."""
+    """How the label is tested."""
     values: Annotated[tuple[Annotated[str, Field(max_length=63)], ...], Field(max_length=1000)] = ()
     """The values for In and NotIn."""
 
@@ -123,7 +123,7 @@ class ClusterBackupBankSpec(ApiModel):
     """Selects the namespaces that are served. The empty selector {} selects all. The operator's own namespace is never
     served."""
     mappings: Mappings | None = None
-    """Default mappings of volume types, availability zones and StorageClasses for all restores and standbys."""
+    """Default mappings for all restores and standbys."""
     policy: DefaultPolicy | None = None
     """The policy for the PVCs that no policy of a team backs up within this policy's objective. If unset, teams schedule
     their own backups."""
@@ -228,8 +228,8 @@ class ClusterBackupBankStatus(ApiModel):
     retained_volumes: Annotated[tuple[RetainedVolume, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
     """A partial list of these volumes. status.protection of each namespace's BackupBank lists those of the namespace."""
     last_check_time: Time | None = None
-    """When the operator last confirmed this status, which it does every five minutes. If it is more than 15 minutes
-    ago, the operator is not working, and the other fields are out of date."""
+    """When the operator last confirmed this status, which it does every five minutes. After 15 minutes, the other
+    fields are out of date."""
     problems: Annotated[tuple[NamespaceProblem, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
     """A partial list of the namespaces whose BackupBank or default policy does not work, that have diverged PVCs, or in
     which the default policy stands in for a policy of the team."""

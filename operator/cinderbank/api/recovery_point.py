@@ -136,8 +136,8 @@ class RecoveryPointStatus(ApiModel):
     base_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """ID of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
     locked_until: Time | None = None
-    """When the S3 Object Lock of the backup in this bank expires, according to its commit record. The field remains set
-    after that time. Unset if the backup has no lock."""
+    """When the S3 Object Lock of the backup in this bank expires or has expired, according to its commit record. Unset
+    if it has no lock."""
     revision: Count | None = None
     """For internal use. Records which fields the operator supported when it read the backup."""
 

@@ -68,8 +68,7 @@ class PvcCreatorStatus(ApiModel):
     """What created a backed-up PVC."""
 
     kind: CreatorKind = CreatorKind.UNKNOWN
-    """Kind of creator: Manifest (a StatefulSet or a deployment tool), Controller, Pod (for an ephemeral volume) or
-    Unknown."""
+    """Kind of creator. Manifest means a StatefulSet or a deployment tool, and Pod an ephemeral volume."""
     evidence: Annotated[str, TruncateTo(512)] = ""
     """The owner reference, field manager or label that identifies the creator."""
     guessed: bool = False
@@ -219,9 +218,10 @@ class DelayStatus(ApiModel):
     """What has held the run up since its last progress."""
 
     state: Literal["Unobserved", "Failing", "Waiting", "Queued", "Working"]
-    """Kind of delay. Unobserved means that the cloud, bank or cluster cannot be read. Failing means that a step or
-    transfer is failing. Waiting means that a Pod, PVC or other resource is not ready. Queued means that other
-    operations are ahead in the queue. Working means that the cause is resolved, but there is no new progress yet."""
+    """Kind of delay. Unobserved means that the cloud, bank or cluster cannot be read. Failing means
+    that a step or transfer is failing. Waiting means that a Pod, PVC or other resource is not ready. Queued means that
+    other operations are ahead in the queue. Working means that the cause is resolved, but there is no new progress
+    yet."""
     reason: ShortText = ""
     """The latest cause as a stable, machine-readable reason, for example PodNotStarted."""
     message: Text = ""
@@ -320,9 +320,9 @@ class RunStatus(ApiModel):
     progress: ProgressStatus | None = None
     """Progress of the transfer. All byte counts except bytesStored refer to uncompressed volume data."""
     backup_id: BackupULID | None = None
-    """ID of the backup in the bank: 26 letters and digits that sort by time. For a VolumeBackup it is chosen before
-    anything is created; with the name of the site it identifies the backup at every other site. For a VolumeRestore it
-    is the backup that is restored."""
+    """ID of the backup in the bank. IDs sort by time. For a VolumeBackup it is chosen before anything is created; with
+    the name of the site it identifies the backup at every other site. For a VolumeRestore it is the backup that is
+    restored."""
     site: SiteName | None = None
     """Site that wrote the backup (spec.site of its BackupBank)."""
     project: ShortText | None = None
@@ -347,7 +347,7 @@ class RunStatus(ApiModel):
     """The disk image format that the volume's own bytes look like, such as qcow2, vmdk or luks. Unset for an ordinary
     disk. A cloud may mistake such a volume for an image."""
     transport: Literal["Ceph", "Device", "Raw", "Qcow2", "Vdi"] | None = None
-    """The transport in use: Ceph, Device, or the image format in which the data passes through Glance."""
+    """The transport in use. For Glance, it is the image format."""
     no_ceph: NoCephStatus | None = None
     """Why the Ceph transport is not used, although it is configured and spec.transport allows it."""
     no_device: NoDeviceStatus | None = None

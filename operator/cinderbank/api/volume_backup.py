@@ -95,8 +95,8 @@ class SetStatus(ApiModel):
     """How far the snapshots of the set are."""
 
     stage: sets.SetStage
-    """Stage of this member of the set. The leader goes through Freezing, Snapshotting and Thawing, while the other
-    members are Following. The final stage is Done."""
+    """Stage of this member of the set. The leader goes through Freezing, Snapshotting and Thawing,
+    while the other members are Following. The final stage is Done."""
     deadline: Time
     """For internal use. When the leader stops waiting in this stage."""
     leader: Annotated[str, Field(max_length=26, pattern="^[0-9A-Z]*$")] = ""
@@ -143,10 +143,10 @@ class VolumeBackupStatus(RunStatus):
     """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
     """ID of the earlier backup, of this volume or a related one, that this incremental backup was deduplicated against;
-    see progress.bytesReused. That backup can be deleted at any time without affecting this one."""
+    see progress.bytesReused. A restore does not need that backup."""
     locked_until: Time | None = None
-    """When the S3 Object Lock of the backup expires, according to its commit record. The field remains set after that
-    time. Unset if the BackupBank had no spec.lock when the backup was created."""
+    """When the S3 Object Lock of the backup expires or has expired, according to its commit record. Unset if it has no
+    lock."""
     loss: LossStatus | None = None
     """Set while the backup is missing from the bank, or known to be damaged. Ready and Banked are False then; the phase
     stays Completed."""
@@ -159,8 +159,8 @@ class VolumeBackupStatus(RunStatus):
     """For internal use. Description of the server in the format of spec.server, as JSON text. Set if the volume is the
     only volume of a server."""
     missed_change: Annotated[str, TruncateTo(1024)] | None = None
-    """Set if the Ceph transport found changed data that Ceph had reported as unchanged. This backup then reads the whole
-    volume. The text names the earlier backups that may contain outdated data."""
+    """Set if the Ceph transport found changed data that Ceph had reported as unchanged. The text names the earlier
+    backups that may contain outdated data."""
     source_parent: Annotated[str, TruncateTo(1024)] | None = None
     """For internal use. The snapshot or volume that the source was created from. If it is deleted while the backup uses
     a temporary volume, the backup fails."""
@@ -256,8 +256,8 @@ class BackupSource(ApiModel):
     root_disk_of: (
         Annotated[str, *uuid_checks("must be a server's UUID, as shown by `openstack server list`")] | None
     ) = None
-    """ID of a server that boots from an image. Nova copies its root disk into a temporary image, and some clouds
-    suspend the guest for that. The disk is restored as a bootable volume. See docs/servers.md."""
+    """ID of a server that boots from an image. Its root disk is backed up, and some clouds suspend the guest for that.
+    See docs/servers.md."""
 
 
 class BackupSet(ApiModel):
@@ -296,8 +296,8 @@ class HookSpec(ApiModel):
     name: ShortName
     """Name of the hook, which is shown in messages."""
     pod_selector: PodSelector
-    """Selects the Pods in which the hook runs. It must match 1 to 16 running Pods. The hook starts in all of them in
-    parallel, once all of them are able to run it."""
+    """Selects the Pods in which the hook runs. It must match 1 to 16 running Pods. The hook runs in all of them in
+    parallel."""
     container: ShortName | None = None
     """Container in which the hook runs. It must be listed in the Pod's annotation cinderbank.io/hook-containers, and
     defaults to the first container listed there."""
@@ -313,8 +313,8 @@ class HookSpec(ApiModel):
     timeout: Duration = "30s"
     """Timeout for each command."""
     max_freeze: Duration = "2m"
-    """Maximum time that the application stays frozen after `before`. The container then thaws it automatically, even if
-    the operator is down. This counts as a hook error."""
+    """Maximum time that the application stays frozen after `before`. The container then thaws it automatically. This
+    counts as a hook error."""
     on_error: sets.OnError = sets.OnError.FAIL
     """What happens if the hook fails. With Fail, the backups of the set fail. With Continue, they are created, and
     their condition Consistent is False."""
@@ -416,32 +416,28 @@ class VolumeBackupSpec(ApiModel):
     retry_limit: RetryLimit = 3
     incremental: Incremental = Incremental.AUTO
     """Auto creates an incremental backup, which stores only the changes since this site's newest usable backup of the
-    volume, if there is one. Every backup can still be restored or deleted independently. Full stores all data again."""
+    volume, if there is one. Full stores all data again."""
     transport: Literal["Auto", "Ceph", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
-    """How the volume is read. Ceph reads only the changed data of the snapshot, with a key that the administrator has
-    configured. Device attaches a copy of the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
-    and a Vdi image contains only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device and
-    Glance that is possible, with the reasons in status.noCeph and status.noDevice. Qcow2 means Glance."""
+    """How the volume is read. Auto uses the first of Ceph, Device and Glance that is possible. Raw and Vdi use Glance
+    with that image format, and Qcow2 means Glance. See docs/transport.md."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     """How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext from a device and encrypts it with
     the bank's encryption key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key
     manager (Barbican) with it, encrypted with the bank's key. Both require an encrypted bank, and anyone who has the
     bank's key can restore the volume at any site. With Refuse, the backup fails before anything is created."""
     root_disk_volume_type: Annotated[str, Field(min_length=1, max_length=255)] | None = None
-    """Name or ID of an unencrypted volume type for the root disk of a server. The disk is read through a temporary
-    volume of this type, and a restore treats it as the disk's original type. By default, Cinder chooses the type.
-    Backups of volumes ignore this field."""
+    """Name or ID of an unencrypted volume type for the root disk of a server. By default, Cinder chooses the type.
+    Backups of volumes ignore this field. See docs/servers.md."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Labels that are stored with the backup, for example app: db. A restore can select by them."""
     set: BackupSet | None = None
     """VolumeBackups with the same set, cloudCredentialsRef and hooks take their snapshots together, before they wait
     in the queue."""
     hooks: Hooks | None = None
-    """Commands that run in Pods of this namespace, in the listed order before the snapshots and in reverse order after
-    them. They run once per set. The namespace and the Pods must allow hooks; see docs/hooks.md."""
+    """Commands that run in Pods of this namespace, before and after the snapshots of a set. See docs/hooks.md."""
     copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MAX_COPIES)] | None = None
-    """Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted, and the condition Copied is False.
-    A policy with this field makes backups, but deletes nothing and is not Ready."""
+    """Not supported: use spec.copyTo of the BackupBank. The field makes no copies, and stops the retention of a policy.
+    See docs/copies.md."""
 
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""

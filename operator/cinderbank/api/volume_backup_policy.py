@@ -162,9 +162,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     and False, only if the last run could not create all its backups. Drilled is True if the last drill of each volume
     restored identical data. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
     Consistent is present only with hooks, and is True if the newest good backups of all volumes were taken during the
-    same freeze. TeamPoliciesOnTime is present, and False, only while the default policy of a ClusterBackupBank backs up
-    PVCs whose own policy misses the cluster's objective. Suspended is present only while the whole namespace is
-    suspended (docs/suspend.md)."""
+    same freeze. TeamPoliciesOnTime is present, and False, only while a default policy stands in for a team's policy.
+    Suspended is present only while the whole namespace is suspended (docs/suspend.md)."""
     next_run_time: Time | None = None
     """When the next scheduled run starts."""
     last_run_at: Time | None = Field(alias="lastRunTime", default=None)
@@ -294,12 +293,12 @@ class ServerSelector(ServerPattern):
     """Selects servers of the project. A server matches if any of ids, names and metadata matches it."""
 
     root_disks: bool | None = None
-    """If true, the root disks of servers that boot from an image are backed up too. Nova copies each into a temporary
-    image, and some clouds suspend the guest for that. If false, they are left out. If unset, they are left out, and
-    the policy is not Ready while status.rootDisksLeftOut names a server."""
+    """If true, the root disks of servers that boot from an image are backed up too. Some clouds suspend the guest for
+    that. If false, they are left out. If unset, they are left out, and the policy is not Ready while
+    status.rootDisksLeftOut names a server."""
     skip_ephemeral_disks: bool | None = None
-    """Nova cannot copy the ephemeral disks of a flavor. Unless this is true, the policy is not Ready while a selected
-    server has one. Its other disks are backed up in either case."""
+    """Unless this is true, the policy is not Ready while a selected server has an ephemeral disk, which Nova cannot
+    copy."""
 
 
 class VolumePattern(ApiModel):
@@ -321,8 +320,8 @@ class VolumePattern(ApiModel):
     metadata: _Metadata = Field(default_factory=dict)
     """A volume must have all of these metadata entries in Cinder."""
     persistent_volume_claims: PvcPattern | None = None
-    """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
-    matching PVCs, by name, are used."""
+    """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). At most 5000 are
+    used."""
     servers: ServerPattern | None = None
     """All volumes that are attached to these servers. See docs/servers.md."""
 
@@ -340,8 +339,8 @@ class VolumeSelector(VolumePattern):
     servers: ServerSelector | None = None
     """All volumes that are attached to these servers, and optionally their root disks. See docs/servers.md."""
     remaining_pvcs: bool | None = Field(alias="remainingPVCs", default=None)
-    """If true, selects the bound PVCs of this namespace that no other working policy selects. The default policy of a
-    ClusterBackupBank comes last, and also selects the PVCs whose policy misses the cluster's objective."""
+    """If true, selects the bound PVCs of this namespace that no other working policy selects. See
+    docs/reference/policies.md."""
     exclude: VolumePattern | None = None
     """Volumes to leave out, even if other fields match them."""
     exclude_ephemeral: bool | None = None
@@ -435,14 +434,11 @@ class RetentionSpec(ApiModel):
     later data."""
     adopt: Literal["Keep", "Prune"] | None = None
     """Creates VolumeBackups for the backups in status.earlierBackups. The bank does not record which of them had
-    spec.hold. With Keep, retention does not delete adopted backups, so that you can set spec.hold again. With Prune,
-    the retention rules apply to them, and the policy also takes over VolumeBackup objects that were restored with their
-    status. If unset, nothing is adopted, and previously adopted backups are kept. The field has no effect while another
-    cluster is active under the same site name."""
+    spec.hold. With Keep, retention does not delete adopted backups, so that you can set spec.hold again. With Prune, it
+    applies to them. If unset, nothing is adopted, and previously adopted backups are kept. See docs/policies.md."""
     expire_gone_after: Age | None = None
     """Deletes all backups of a volume after it has been missing from Cinder for this long, for example 90d or 6mo.
-    Backups with spec.hold are kept. All backups are kept if the volume's PVC or name belongs to a new volume that was
-    not restored from it. If unset, the last backups of a deleted volume do not expire."""
+    docs/reference/policies.md has the exceptions. If unset, the last backups of a deleted volume do not expire."""
 
     def to_domain(self) -> rules_of_retention.RetentionRules:
         """Convert to the retention rules. Raise InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
@@ -553,8 +549,7 @@ class VolumeBackupPolicySpec(ApiModel):
 
     schedule: Annotated[str, Field(min_length=1, max_length=128)]
     """Cron schedule with five fields (minute, hour, day of month, month, day of week), or one of @hourly, @daily,
-    @weekly, @monthly and @yearly. A run skips a volume whose previous backup is still running. For daylight saving
-    time, see docs/reference/policies.md."""
+    @weekly, @monthly and @yearly. See docs/reference/policies.md."""
     time_zone: Annotated[str, Field(min_length=1, max_length=64)] = "Etc/UTC"
     """Time zone of schedule and retention, for example Europe/Paris."""
     jitter: Duration | None = None
@@ -564,34 +559,30 @@ class VolumeBackupPolicySpec(ApiModel):
     """How late a run may start, for example after an outage of the operator or the cloud. A later run is skipped and
     counts as missed. If unset, there is no deadline."""
     suspend: bool = False
-    """Suspends scheduled runs. Skipped runs are not started later. A trigger still starts a run."""
+    """Suspends scheduled runs. See docs/policies.md."""
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """Change it to any new text to start a run now. Once the VolumeBackups of that run are created, status.lastTrigger
     has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
-    waits. The run displaces no scheduled backup, and is kept for at least 48 hours."""
+    waits."""
     selector: VolumeSelector | None = None
     """Selects the volumes to back up. A volume is selected if it matches any of the fields and does not match exclude.
-    A run takes the snapshots close together, before it transfers any data. This field is required, unless
-    group is set."""
+    This field is required, unless group is set."""
     max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
-    """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
-    already have backups of this policy come first, then the others by ID. Condition Ready says how many are left
-    out."""
+    """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Condition
+    Ready says how many are left out."""
     template: Annotated[BackupTemplate, DEFAULTED]
     """Template for the VolumeBackups of this policy."""
     retention: RetentionSpec = RetentionSpec()
     """Retention rules, which apply to each volume separately. A good backup is kept if any keep rule matches it, or if
-    there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept.
-    In the bank of a ClusterBackupBank, the keep rules of its policy apply too."""
+    there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept. In the
+    bank of a ClusterBackupBank, its keep rules apply too."""
     repeat: PolicyRepeat | None = None
-    """How failed backups are retried before the next run. By default they are retried three times, after 10, 40 and 160
-    minutes. The volumes of a server are retried together. If the policy has hooks, all volumes are."""
+    """How failed backups are retried before the next run. The volumes of a server are retried together. If the policy
+    has hooks, all volumes are."""
     drill: PolicyDrill | None = None
-    """Schedules drills (restore tests). A drill restores a backup of each volume into a scratch volume, compares it
-    with the backup, and deletes the scratch volume. See docs/verification.md."""
+    """Schedules drills (restore tests). See docs/verification.md."""
     restore: PolicyRestore | None = None
-    """How to populate a new PVC whose dataSourceRef names this policy. By default it is populated from the newest
-    backup of a PVC with the same namespace and name, from any site. See docs/restore-pvc.md."""
+    """How to populate a new PVC whose dataSourceRef names this policy. See docs/restore-pvc.md."""
     rpo: Duration | None = None
     """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
     Condition RPOMet says whether it is met, also during an outage of the cloud."""

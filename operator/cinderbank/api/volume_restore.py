@@ -95,8 +95,8 @@ class RestoreSelector(ApiModel):
     volume_id: VolumeUUID | None = None
     """ID of the volume at the site that wrote the backup."""
     volume_name: Name | None = None
-    """Name that the volume had in its newest backup at or before asOf. If a restored volume has replaced that volume,
-    the name refers to the replacement. The restore fails if other volumes also match."""
+    """Name that the volume had in its newest backup at or before asOf. The name is followed across restores; see
+    docs/restore.md."""
     backup_name: Name | None = None
     """spec.backupName of the VolumeBackup."""
     site: SiteName | None = None
@@ -136,12 +136,12 @@ class BankSource(ApiModel):
     """The BackupBank to read from. It may be ReadOnly.
     Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     backup_id: BackupULID | None = None
-    """ID of the backup: 26 letters and digits, as in status.backupID of its VolumeBackup."""
+    """ID of the backup."""
     site: SiteName | None = None
     """Site that wrote the backup. Needed only if several sites have a backup with this ID."""
     selector: RestoreSelector | None = None
-    """Selects the newest backup that matches all of these criteria, as an alternative to backupID. The selector is
-    evaluated once, and status.resolved shows the result."""
+    """Selects the newest backup that matches all of these criteria, as an alternative to backupID. status.resolved
+    shows the result."""
     warnings: Warnings | None = None
     """Warnings of the restore plan that chose backupID. `cinderbank restore` sets them, and the operator copies them to
     status.resolved. They have no other effect."""
@@ -170,10 +170,6 @@ class RestoreSource(ApiModel):
 
 
 PlacementReasonName = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
-_WHY_HELP = (
-    " The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),"
-    " Claim (required by the PVC) or Default (chosen by the cloud)."
-)
 
 
 class RunBackupStatus(ApiModel):
@@ -238,10 +234,13 @@ class PlacementStatus(ApiModel):
 
     volume_type: ShortText | None = None
     """Requested volume type."""
-    volume_type_why: PlacementReasonName = Field(description="Why this volume type was chosen." + _WHY_HELP)
+    volume_type_why: PlacementReasonName
+    """Why this volume type was chosen. The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName
+    (as for the backed-up volume), Claim (required by the PVC) or Default (chosen by the cloud)."""
     availability_zone: ShortText | None = None
     """Requested availability zone."""
-    availability_zone_why: PlacementReasonName = Field(description="Why this availability zone was chosen." + _WHY_HELP)
+    availability_zone_why: PlacementReasonName
+    """Why this availability zone was chosen. The values mean the same as in volumeTypeWhy."""
     warnings: Warnings = ()
     """Set if type or zone differ from those of the backed-up volume."""
 
@@ -399,10 +398,10 @@ class RollbackStatus(ApiModel):
     restarts_pods: bool = False
     """For internal use. True if a Pod used the old PVC, and its controller is expected to create it again."""
     decision: RollbackDecision | None = None
-    """Whether the rollback is kept or reverted. Bound means that the PVC has the new volume and waits for the rest of
-    its set. Confirmed means that the set keeps its new volumes and cannot be canceled. In Withdrawing and Withdrawn,
-    the operator makes sure that no Pod has started on a new volume. Reverting means that no Pod has, and the PVC gets
-    its old volume back."""
+    """Whether the rollback is kept or reverted. Bound means that the PVC has the new volume and waits
+    for the rest of its set. Confirmed means that the set keeps its new volumes and cannot be canceled. In Withdrawing
+    and Withdrawn, the operator makes sure that no Pod has started on a new volume. Reverting means that no Pod has, and
+    the PVC gets its old volume back."""
     cause: Annotated[str, Field(max_length=MAX_CAUSE_CHARACTERS)] = ""
     """Why the operator began to revert the rollback."""
     changed_at: Time | None = Field(alias="lastProgressTime", default=None)
@@ -469,7 +468,7 @@ class VolumeRestoreStatus(RunStatus):
     lost: LostRangesStatus | None = None
     """Ranges that are missing from the bank and were replaced by zeros. Set only with spec.salvage."""
     resolved: ResolvedStatus | None = None
-    """The backup that spec.source names. It is determined once, before anything is created."""
+    """The backup that spec.source names."""
     placement: PlacementStatus | None = None
     """Volume type and availability zone of the new volume, and why they were chosen."""
     plan: PlanStatus | None = None
@@ -536,21 +535,19 @@ class PvcTarget(ApiModel):
     """Access modes of the PVC. Defaults to those of the existing PVC, then to those of the backed-up PVC, then to
     ReadWriteOnce."""
     volume_mode: VolumeMode | None = None
-    """Volume mode of the PVC: Filesystem or Block. Defaults to that of the existing PVC, then to that of the backed-up
-    PVC, then to Filesystem. Unless you set it, a backup in which no file system is found is not restored as Filesystem."""
+    """Volume mode of the PVC. Defaults to that of the existing PVC, then to that of the backed-up PVC, then to
+    Filesystem. A backup without a file system may require this field."""
     fs_type: FileSystem | None = None
     """File system type with which the CSI driver mounts the volume, for example xfs. Defaults to that of the backed-up
     PVC, then to the driver's default. If the driver does not recognize the content of the volume, it formats the volume
     at the first mount, so set volumeMode to Block for raw data."""
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
     """What happens to the Cinder volume when the PVC is deleted: Retain keeps it, Delete deletes it. Inherit takes the
-    policy of the replaced volume. Otherwise a PVC with the name of the backed-up one gets the policy that the backup
-    records, or else Retain. A copy under another name gets that of the StorageClass."""
+    policy of the replaced volume, the backup or the StorageClass; see docs/reference/pvcs.md."""
     mode: PvcMode | None = None
     """How the PVC gets the volume. Create (the default) creates the PVC. Reserve reserves the volume for a PVC with
-    this name, and waits until one is bound to it. Replace performs an in-place restore (rollback): it restores while
-    the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The old volume is retained. See
-    docs/rollback.md."""
+    this name, and waits until one is bound to it. Replace performs an in-place restore (rollback), which restarts the
+    Pods and retains the old volume. See docs/rollback.md."""
     old_volume: Annotated[str, Field(max_length=253)] | None = None
     """The current PersistentVolume of the PVC, or an empty string if it has none. The mode Replace requires it. The
     restore fails if the PVC has a different volume, so applying the same manifest again replaces nothing."""
@@ -579,9 +576,8 @@ class RestoreTarget(ApiModel):
     description: CinderText | None = None
     """Description of the new volume."""
     volume_type: Name | None = None
-    """Volume type at this site, for example ssd. Defaults to the type that spec.mappings gives for the backed-up
-    volume's type, then to the type with the same name, then to the cloud's default type, with a warning in
-    status.placement.warnings."""
+    """Volume type at this site, for example ssd. Defaults to the type from spec.mappings, then to the type with the
+    original name, then to the cloud's default type."""
     availability_zone: Name | None = None
     """Availability zone at this site, for example nova. The default is chosen in the same way as for volumeType."""
     size_gib: Annotated[int, Field(ge=1, le=1 << 24)] | None = None
@@ -683,42 +679,36 @@ class VolumeRestoreSpec(ApiModel):
     target: RestoreTarget = Field(default_factory=RestoreTarget)
     """Properties of the new volume. Unset fields default to those of the backed-up volume."""
     mappings: Mappings = Field(default_factory=Mappings)
-    """Maps volume types, availability zones and StorageClasses of the original site to those of this site. spec.target
-    takes precedence."""
+    """Maps the names of the original site to those of this site. spec.target takes precedence."""
     dry_run: bool = False
     """If true, the operator runs all checks and writes status.plan, but creates nothing. The object ends as Completed
     with the reason DryRun, or as Failed with the reason that the real restore would fail with."""
     drill: bool = False
-    """If true, the restore is a drill (restore test). The operator restores into a scratch volume, compares it with the
-    backup byte by byte, and deletes it. The condition Verified shows the result. In spec.target, only volumeType and
-    availabilityZone may be set. See docs/verification.md."""
+    """If true, the restore is a drill (restore test). The condition Verified shows the result. In spec.target, only
+    volumeType and availabilityZone may be set. See docs/verification.md."""
     on_delete: OnDelete = OnDelete.DETACH
     """What happens to the restored volume when this object is deleted: Detach keeps it, Delete deletes it. Can be
     changed at any time."""
     transport: Literal["Auto", "Ceph", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
-    """How the volume is written. Ceph writes its RBD image, with a key that the administrator has configured. Device
-    attaches it to a Job. Raw and Qcow2 create it from a Glance image of that format, and a Qcow2 image contains only
-    used data. Glance chooses between Raw and Qcow2. Auto uses the first of Ceph, Device and Glance that is possible,
-    with the reasons in status.noCeph and status.noDevice. A backup whose content looks like a disk image (other than
-    LUKS) requires Ceph, Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md."""
+    """How the volume is written. Auto uses the first of Ceph, Device and Glance that is possible. Raw and Qcow2 use
+    Glance with that image format. A backup whose content looks like a disk image (other than LUKS) requires Ceph,
+    Device, or Qcow2 with a storage backend such as Ceph. See docs/transport.md."""
     salvage: bool = False
     """If true, a damaged backup is restored as far as possible. Missing data is replaced by zeros and listed in
     status.lost. By default the restore of a damaged backup fails, and no volume is created."""
     standby: StandbyMode | None = None
-    """Whether the restore takes the volume of a VolumeStandby. Auto (the default) takes one of the same namespace,
-    project, volume type and zone, and applies what is missing. Never leaves the standby alone, for a practice restore.
-    AsIs takes the standby's recovery point without reading the bank. Update is set only by a VolumeStandby. See
-    docs/standby.md."""
+    """Whether the restore takes the volume of a VolumeStandby. Auto (the default) takes one that fits, and applies what
+    is missing. Never leaves the standby alone, for a practice restore. AsIs takes the standby's recovery point without
+    reading the bank. Update is set only by a VolumeStandby. See docs/standby.md."""
     allow_unverified: bool | None = None
-    """With standby AsIs, also takes a volume whose record in Cinder has changed since its last update. Somebody may have
-    written to such a volume, but some storage drivers also change all records when they start."""
+    """With standby AsIs, also takes a volume whose record in Cinder has changed since its last update. Somebody may
+    have written to such a volume."""
     delta: bool | None = None
-    """If true, the new volume starts as a clone of a local volume, and only the chunks that differ from the backup are
-    downloaded. That volume is never written. If it cannot be used, the restore is a full one, with the warning
-    DeltaNotUsed in status.placement. See docs/delta.md."""
+    """If true, the new volume starts as a clone of a local volume, and only the chunks that differ are downloaded. See
+    docs/delta.md."""
     delta_from: Name | None = None
-    """Name or ID of the volume to clone. It implies delta, unless that is false. Defaults to the volume of the PVC that
-    is replaced, then to the backed-up volume, then to another volume of its lineage in this project."""
+    """Name or ID of the volume to clone. It implies delta, unless that is false. docs/delta.md says which one is cloned
+    by default."""
     extend_to_gib: Annotated[int, Field(ge=1, le=MAX_VOLUME_GIB)] | None = Field(alias="extendToGiB", default=None)
     """With the mode Reserve, extends the reserved volume to this size, for a PVC that was enlarged after its backup. It
     can be changed until the PVC is bound, and never shrinks the volume. `cinderbank extend` sets it."""

@@ -84,16 +84,15 @@ class VolumeStandbySpec(ApiModel):
     availability_zone: Name | None = None
     """Availability zone of new standby volumes. The default is chosen as for a VolumeRestore."""
     mappings: Mappings = Field(default_factory=Mappings)
-    """Maps volume types, availability zones and StorageClasses of the original site to those of this site. Use the same
-    mappings in the restore, because it takes only a standby volume of the type and zone that it needs."""
+    """Maps the names of the original site to those of this site. Use the same mappings in the restore."""
     delta: bool | None = None
-    """If true, a new standby volume starts as a clone of a volume of the same lineage in this project, such as the one
-    that this site used before a failover. Only the chunks that differ are downloaded. See docs/delta.md."""
+    """If true, a new standby volume starts as a clone of a volume of the same lineage in this project. See
+    docs/delta.md."""
     interval: Duration = "1m"
     """How often the bank is checked for new backups. Values below 5s count as 5s."""
     max_lag: Duration | None = None
     """Ready is False while the data of a volume is older than this, for example 2h. If unset, the lag does not affect
-    Ready, and the alert CinderbankStandbyLagging fires after 26 hours."""
+    Ready."""
     deletion_policy: Literal["Retain", "Delete"] = "Retain"
     """What happens to a standby volume when this object is deleted or no longer selects it. Retain keeps it, and a
     VolumeStandby with the same namespace and name can adopt it. Volumes that were handed over are never deleted."""
@@ -242,7 +241,7 @@ class StandbyVolume(ApiModel):
     properties: SourceProperties = Field(alias="sourceProperties", default_factory=SourceProperties)
     """For internal use. What a failover without the bank uses if the VolumeRestore of the last update was deleted."""
     state: VolumeState = VolumeState.FILLING
-    """Filling, Current, Updating, Modified (possibly written by somebody else), InUse, Failed, HandingOver or UsedUp."""
+    """State of the standby volume. Modified means that somebody else may have written to it."""
     message: ShortText = ""
     """Human-readable explanation of the state."""
     volume_id: CloudID | None = None

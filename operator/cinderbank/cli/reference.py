@@ -33,7 +33,7 @@ class _Row(NamedTuple):
 class _SharedOption(NamedTuple):
     anchor: str
     scope: str
-    """Names the commands, if another shared option has the same name."""
+    """Names the commands, if more commands share another option of the same name."""
 
 
 def commands_reference() -> str:
@@ -75,6 +75,7 @@ def _find_shared(rows: dict[str, list[_Row]]) -> dict[_Row, _SharedOption]:
         scope = ""
         if meanings[row.name] > 1:
             anchor += f"-of-{users[row][0].replace(' ', '-')}"
+        if any(each.name == row.name and len(users[each]) > len(users[row]) for each in repeated):
             commands = ", ".join(f"`{command}`" for command in users[row])
             scope = f". Applies to {commands}"
         shared[row] = _SharedOption(anchor, scope)
