@@ -127,6 +127,12 @@ def a_backup_has_the_hooks_of_its_policy(page):
 
 
 @scene
+def a_backup_by_a_typed_name_has_the_hooks_too(page):
+    name = page.team.volume_of(page.team.disks["wal"]).name
+    assert "db" in page.plan("backup", volume=name)["lines"]["Hooks that run"]
+
+
+@scene
 def a_backup_is_canceled_and_retried(page):
     name = page.mutations.confirm(page.plan("backup", volume="files"))["search"]
     with pytest.raises(InvalidSpec, match="only a Failed or Canceled"):

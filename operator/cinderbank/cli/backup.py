@@ -14,6 +14,7 @@ from cinderbank.cli.backends.options import BackendOptions
 from cinderbank.cli.backends.select import RUN_OPTIONS, choose_backend, open_backend, request_of
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.left_out_hooks import report_left_out_hooks
 from cinderbank.cli.option_types import Pairs, first_given
 from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
@@ -21,7 +22,7 @@ from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import new_object
 from cinderbank.client.exclusion import Exclusion
-from cinderbank.client.policy.left_out_hooks import policies_with_hooks
+from cinderbank.client.policy.left_out_hooks import find_left_out_hooks
 from cinderbank.client.pvc.lookup import select_by_labels, unbound_pvcs
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
@@ -165,11 +166,11 @@ def backup(arguments: BackupOptions) -> int:
         backend.require_writable(backup_spec(request, {}, bank, credentials))
         sources = _find_sources(backend, arguments)
         lookup = sources.lookup
-        skipped = sources.skipped | unusable | _report_left_out_hooks(backend, specs)
         for label, fields in sources.of_servers.items():
             specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
         if arguments.all_volumes:
             specs |= {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
+        skipped = sources.skipped | unusable | _report_left_out_hooks(backend, specs, lookup)
         problems = {label: it for label, it in lookup.problems.items() if not _is_resumable(backend, specs[label])}
         has_work = specs or backend.has_interrupted_runs()
         if arguments.dry_run or problems or not has_work:
@@ -268,19 +269,14 @@ def _report_omissions(omissions: dict[str, ObjectProblem]) -> dict[str, ObjectPr
     return omissions
 
 
-def _report_left_out_hooks(backend: Backend, specs: Mapping[str, Raw]) -> dict[str, ObjectProblem]:
-    """Warn of each PVC whose policy has hooks, unless the user has set the field, even to an empty list."""
-    pvcs = {value_at(spec, "source.persistentVolumeClaim.name") for spec in specs.values() if "hooks" not in spec}
-    pvcs.discard(None)
-    if not (pvcs and isinstance(backend, OperatorBackend)):
-        return {}
-    problems = {}
-    for pvc, policy in policies_with_hooks(backend.cluster, pvcs).items():
-        message = f"the backup of PVC {pvc} lacks the hooks of policy {policy}, so it is only crash-consistent"
-        command = backend.suggest("schedule", "--name", policy, "--now")
-        action = f"For a backup with the hooks, run {command}. To accept one without them, add --set 'hooks=[]'."
-        problems[f"hooks of {pvc}"] = replace(explain_reason("HooksLeftOut", message), action=action)
-    return _report_omissions(problems)
+def _report_left_out_hooks(
+    backend: Backend, specs: Mapping[str, Raw], lookup: VolumeLookup
+) -> dict[str, ObjectProblem]:
+    if not isinstance(backend, OperatorBackend):
+        return {}  # policies exist only in a cluster
+    possible = {label: spec for label, spec in specs.items() if label not in lookup.problems}
+    found = find_left_out_hooks(backend.cluster, possible, lookup.volumes)
+    return report_left_out_hooks(found.values(), backend.suggest)
 
 
 def _look_up_sources(backend: Backend, arguments: BackupOptions) -> VolumeLookup:

@@ -1,13 +1,16 @@
 """The command `cinderbank retry`."""
 
 from dataclasses import dataclass
+from functools import partial
 
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import find_runs, start
 from cinderbank.cli.backends.options import FollowOptions
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
-from cinderbank.cli.cluster import OBJECTS, SET, cluster_of
+from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, suggest
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, options
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.left_out_hooks import report_left_out_hooks
 from cinderbank.cli.option_types import Pairs
 from cinderbank.cli.output.formats import say
 from cinderbank.client.retry import plan_retries
@@ -34,4 +37,6 @@ def retry(arguments: RetryOptions) -> int:
     found = plan_retries(cluster, find_runs(cluster, arguments.objects), arguments.set)
     for note in found.notes:
         say(note)
-    return start(cluster, found.bodies, arguments)
+    skipped = report_left_out_hooks(found.left_out_hooks, partial(suggest, arguments))
+    code = start(cluster, found.bodies, arguments, skipped=skipped)
+    return code or (FAILED if skipped else OK)

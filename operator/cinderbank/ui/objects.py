@@ -65,8 +65,9 @@ class Retry(_ObjectMutation):
                 require_still_free(cluster, repeats.pvcs, bodies[0])
             return created_response([create_once(cluster, each) for each in bodies])
 
+        warnings = [*repeats.notes, *(each.sentence for each in repeats.left_out_hooks)]
         return MutationPlan(
-            lines, f"A new {self.what} with the same spec starts. The old object is kept.", start, repeats.notes
+            lines, f"A new {self.what} with the same spec starts. The old object is kept.", start, warnings
         )
 
 

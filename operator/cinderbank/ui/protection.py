@@ -15,6 +15,7 @@ from cinderbank.bank.layout import is_uuid
 from cinderbank.client.cluster import Cluster, credentials_of, format_credentials, new_object, parse_credentials, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.policy.descriptions import schedule_in_words, selection_in_words
+from cinderbank.client.policy.left_out_hooks import LeftOutHooks, find_left_out_hooks
 from cinderbank.client.policy.specs import (
     DAILY_SCHEDULE,
     default_rpo,
@@ -124,19 +125,20 @@ class BackUp(_VolumeMutation):
         return [("create", VOLUME_BACKUP)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
-        lines, policies = self.checked_lines(cluster, lists), self.known(lists).policies
-        # Without the hooks of its policy, the newest backup of a database would be worse than those before it.
-        policy = VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
-        spec = {
-            **raw_json(policy.spec.template.spec),
+        lines = self.checked_lines(cluster, lists)
+        chosen: Raw = {
             "source": self._source(cluster, lists),
             "bankRef": {"name": self.bank},
             "cloudCredentialsRef": parse_credentials(self.credentials),
         }
-        if pvc := spec["source"].get("persistentVolumeClaim"):
+        if pvc := chosen["source"].get("persistentVolumeClaim"):
             lines = {"PVC": pvc["name"], "Bank": self.bank}
         if server_id := self.known(lists).root_disk_of:
-            spec["source"] = {"rootDiskOf": server_id}
+            chosen["source"] = {"rootDiskOf": server_id}
+        needed = find_left_out_hooks(cluster, {self.volume: chosen}, {}).get(self.volume)
+        policy = self._policy(cluster, lists, needed)
+        spec = {**raw_json(policy.spec.template.spec), **chosen}
+        if server_id:
             spec |= {"transport": "Auto"} if traits_of(spec.get("transport")).opens_storage else {}
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
@@ -146,11 +148,21 @@ class BackUp(_VolumeMutation):
             return created_response([create_once(cluster, body)])
 
         warnings = [*self.doubts(lists)]
+        if needed and not hooks:
+            warnings.append(needed.sentence)
         if any(phase == "running" for _, phase in self.known(lists).attempts):
             warnings.append("Another backup of this volume has not finished yet.")
         return MutationPlan(
             lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings
         )
+
+    def _policy(self, cluster: Cluster, lists: Lists, needed: LeftOutHooks | None) -> VolumeBackupPolicy:
+        """Return the policy whose settings the backup gets; an empty one if there is none."""
+        if needed and needed.is_certain:
+            # Without these hooks, the newest backup of a database would be worse than those before it.
+            return VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, needed.policy))
+        policies = self.known(lists).policies
+        return VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
 
     def _source(self, cluster: Cluster, lists: Lists) -> Raw:
         """With a cluster's bank, prefer the PVC: the operator refuses the volume that it had before a rollback."""

@@ -118,3 +118,20 @@ def test_retention_keeps_whole_sets_and_single_volumes(site):
     for each in newest:
         if not each["status"]["source"]["name"].startswith("web"):
             assert each["status"]["backupID"] in plan, plan
+
+
+def test_servers_and_projects_do_not_leave_out_hooks_unasked(site):
+    hook = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": "lock"}
+    credentials = {"secretName": "openstack", "cloudName": "openstack"}
+    template = {"spec": {"bankRef": {"name": "main"}, "cloudCredentialsRef": credentials, "hooks": [hook]}}
+    selector = {"servers": {"names": ["web"], "rootDisks": False}}
+    site.create(POLICY, "team", "web", {"schedule": "0 0 29 2 *", "selector": selector, "template": template})
+    site.run(MINUTE)
+    with _cloud_for_the_cli(site):
+        for selection in ("--server web --root-disk", PROJECT):
+            said = _cli(site, f"backup {selection} --dry-run", 1)
+            assert "of server web lacks the hooks of policy web" in said and "server dns" not in said
+            _cli(site, f"backup {selection} --dry-run --set hooks=[]")
+        _cli(site, "backup spare --server dns --root-disk --dry-run")
+        _cli(site, "backup --server web --root-disk --set hooks=[] --wait")
+        assert "volume web-data lacks the hooks" in _cli(site, "backup --all-volumes --dry-run", 1)

@@ -223,10 +223,16 @@ def find_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
     return found
 
 
-def start(cluster: Cluster, bodies: Iterable[Raw], arguments: FollowOptions, finish: Finish | None = None) -> int:
+def start(
+    cluster: Cluster,
+    bodies: Iterable[Raw],
+    arguments: FollowOptions,
+    finish: Finish | None = None,
+    skipped: Mapping[str, ObjectProblem] | None = None,
+) -> int:
     if arguments.dry_run:
         return _print_dry_run(list(bodies), arguments)
-    return _create_all(cluster, map(cluster.create, bodies), arguments, finish)
+    return _create_all(cluster, map(cluster.create, bodies), arguments, finish, skipped)
 
 
 def _create_all(
