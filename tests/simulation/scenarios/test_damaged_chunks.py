@@ -72,3 +72,16 @@ def test_the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(s
 def test_a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
     restore = _fails_and_heals(shop, lambda store, key: store.delete_many([key]))
     assert restore.condition("Ready").reason == "BackupDamaged"
+
+
+def test_a_restore_says_once_that_it_skips_a_damaged_backup(shop):
+    shop.team.disks["files"].volume.content = "newer"
+    shop.trigger("nightly")
+    shop.site.run(6 * MINUTE)
+    newest, store = _backup_ids(shop)[-1], shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if f"/chunks/{newest}/" in key])
+    assert _restore(shop, "first", newest).status.phase == "Failed"
+    plan = json.loads(shop.site.command("restore", "files", "--dry-run", "-o", "json").out)
+    [warning] = [each for each in plan["warnings"] if newest in each]
+    assert "is skipped" in warning and "damaged" in warning
+    assert shop.site.command("restore", "files", "--dry-run").text.count("Attention:") == 1

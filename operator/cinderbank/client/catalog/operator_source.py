@@ -13,7 +13,13 @@ from cinderbank.bank.catalog.backup import KEY_REASONS, Backup, VolumeKey
 from cinderbank.bank.catalog.selector import NEWER_SKIPPED
 from cinderbank.client.advice import is_ready
 from cinderbank.client.catalog import from_cluster
-from cinderbank.client.catalog.source import Lookup, excluded_warnings, lost_warnings, selector_of
+from cinderbank.client.catalog.source import (
+    Lookup,
+    excluded_warnings,
+    is_reported_as_skipped,
+    lost_warnings,
+    selector_of,
+)
 from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.dry_runs import Checker, RestoreCheck
@@ -88,11 +94,16 @@ class OperatorSource:
             return {}
         try:
             lost = [each for each in from_cluster.list_volume_backups(self.cluster, self._bank_name) if each.fault]
-            lost += self._in_other_banks()
+            elsewhere = self._in_other_banks()
         except Forbidden:
             return {}  # a restore does not need permission to list backups
         excluded = self._excluded(found)
-        return {label: lost_warnings(each, lost) + excluded.get(label, []) for label, each in found.items()}
+        warnings = {}
+        for label, lookup in found.items():
+            # The operator's search has already warned of a damaged backup that is still in the bank.
+            unseen = [each for each in lost if not is_reported_as_skipped(each, lookup.warnings)]
+            warnings[label] = lost_warnings(lookup, [*unseen, *elsewhere]) + excluded.get(label, [])
+        return warnings
 
     def _excluded(self, found: Mapping[str, Lookup]) -> dict[str, list[RunWarning]]:
         if not (self.is_without_bank or self.wanted.site):
