@@ -5,6 +5,7 @@ The content of a simulated volume is one text. Its Pod sees it as /report and /d
 
 import json
 import os
+import re
 import shutil
 import tarfile
 import tempfile
@@ -389,3 +390,18 @@ def test_a_kill_at_any_stage_leaves_nothing_half_an_hour_later(site):
 
     killed = next(each for each in count(8, 11) if not in_fork(partial(is_killed_at, each)))
     assert killed > 30
+
+
+def test_the_advice_for_a_damaged_backup_works(site):
+    store = site.stores["backups"]
+    earlier = set(store.objects)
+    site.volume("team", "data").content = "newest"
+    site.back_up_all()
+    site.volume("team", "data").content = "live"
+    store.delete_many([key for key in store.objects if key not in earlier and "/chunks/" in key])
+    said = site.runs(GET, 65).text
+    assert "BackupDamaged" in said and "spec.salvage" not in said and "VolumeRestore" not in said
+    [salvage] = re.findall("`cinderbank (restore [^`]+)`", said)
+    # The only chunk is lost, and with it the superblock, so the restore asks for a raw PVC.
+    done = site.command(*salvage.split(), "--set=target.persistentVolumeClaim.volumeMode=Block", "--yes", "--wait")
+    assert "salvaged" in map(name_of, site.kube.stored(pvc_path("team"))), done.text

@@ -1,11 +1,13 @@
 """Chooses the backup that a temporary Pod mounts, and refuses what cannot work. It creates nothing but dry runs."""
 
 import secrets
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from cinderbank.api.view import BackupBank
+from cinderbank.api.view import BackupBank, or_empty, view_as
+from cinderbank.api.volume_restore import BankSource, VolumeRestoreSpec
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.from_cluster import list_in_cluster
@@ -19,7 +21,15 @@ from cinderbank.client.restore.choose import Selection, choose
 from cinderbank.client.restore.planned import PlannedRestore
 from cinderbank.client.restore.planner import check_restores
 from cinderbank.client.run_specs import UserRestoreRequest, restore_specs
-from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, ResourceFailed, Unavailable, Unsupported
+from cinderbank.errors import (
+    BAD_DATA_REASONS,
+    CinderbankError,
+    Forbidden,
+    InvalidSpec,
+    ResourceFailed,
+    Unavailable,
+    Unsupported,
+)
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.outages import is_outage_reason
@@ -38,6 +48,8 @@ _SEARCH_ACTIONS = {
     "SelectorTooWide": _NARROW_THE_SEARCH,
 }
 """The usual advice is about a VolumeRestore, which the user of this command never sees."""
+_SALVAGE_ADVICE = "set spec.salvage to restore the rest"
+"""Part of the operator's message about missing chunks."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,7 +107,7 @@ def _plan_restore(cluster: Cluster, bank: Raw, request: UserRestoreRequest, pvc:
     source = OperatorSource(cluster=cluster, read_bank=lambda: bank, check=check, wanted=wanted, syncs_catalog=False)
     [restore] = check_restores(check, choose(source, Selection(request, specs)).restores)
     if restore.problem:
-        raise error_of(_without_restore_terms(restore.problem))
+        raise error_of(_without_restore_terms(restore.problem), restore.spec)
     return restore
 
 
@@ -105,11 +117,28 @@ def _without_restore_terms(problem: ObjectProblem) -> ObjectProblem:
     return problem
 
 
-def error_of(problem: ObjectProblem) -> CinderbankError:
-    """Return the error of a command whose restore has this problem."""
+def error_of(problem: ObjectProblem, spec: Raw) -> CinderbankError:
+    """Return the error of a command whose restore, which has this spec, has this problem."""
+    if problem.reason in BAD_DATA_REASONS:
+        message = problem.message.replace(f": {_SALVAGE_ADVICE}", "")
+        problem = replace(problem, message=message, action=_damage_action(spec))
     may_pass = problem.passes or problem.reason == "NotSeen" or is_outage_reason(problem.reason)
     kind = Unavailable if may_pass else ResourceFailed
     return kind(f"{problem.message.rstrip('.')}. {problem.action}".strip(), reason=problem.reason)
+
+
+def _damage_action(spec: Raw) -> str:
+    source = or_empty(view_as(VolumeRestoreSpec, spec).source.bank, BankSource)
+    words = ["cinderbank", "restore", source.backup_id or "BACKUP_ID"]
+    if source.bank_ref.name:
+        words += ["--bank", source.bank_ref.name]
+    if source.site:
+        words += ["--site", source.site]
+    words += ["--to-pvc", "salvaged", "--set", "salvage=true"]
+    return (
+        "Choose another backup with --as-of or by its ID; `cinderbank get points` lists them. Or restore this one into a"
+        f" second PVC, in which the lost parts are zeros: `{shlex.join(words)}`"
+    )
 
 
 def _require_mountable(backup: Backup, check: RestoreCheck) -> None:

@@ -161,8 +161,8 @@ class _TemporaryJob:
             self._require_pod()
             before = restore
             restore = self._cluster.again(restore)
+            _require_progress(restore)  # first, because the status advises on fields that this command does not have
             show(restore)
-            _require_progress(restore)
             volume = value_at(self._read_pvc(), "spec.volumeName") or ""
             return bool(volume) or restore != before
 
@@ -242,8 +242,10 @@ def _container_state(pod: Raw) -> Raw:
 def _require_progress(restore: Raw) -> None:
     """Raise the problem of a restore that does not continue by itself."""
     problems = find_problems(restore)
+    if damage := next((each for each in problems if each.reason == "BackupDamaged"), None):
+        raise error_of(damage, restore["spec"])  # no retry follows, so its clean-up is not awaited
     is_unseen = any(each.reason == "NotSeen" for each in problems)
     if problems and (is_stalled(restore) or has_failed(restore) or is_unseen):
-        raise error_of(problems[0])
+        raise error_of(problems[0], restore["spec"])
     if has_failed(restore):
         raise ResourceFailed(f"{title(restore)} was canceled", reason="Canceled")
