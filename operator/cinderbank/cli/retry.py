@@ -9,6 +9,7 @@ from cinderbank.cli.backends.options import FollowOptions
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, suggest
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, options
+from cinderbank.cli.drill.old_drills import tidy_up_drills
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.left_out_hooks import report_left_out_hooks
 from cinderbank.cli.option_types import Pairs
@@ -39,4 +40,6 @@ def retry(arguments: RetryOptions) -> int:
         say(note)
     skipped = report_left_out_hooks(found.left_out_hooks, partial(suggest, arguments))
     code = start(cluster, found.bodies, arguments, skipped=skipped)
+    if found.has_drills and not arguments.dry_run:
+        tidy_up_drills(cluster)
     return code or (FAILED if skipped else OK)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import has_failed
 from cinderbank.client.cluster import Cluster, new_object, title
+from cinderbank.client.drill.objects import as_requested_drill
 from cinderbank.client.policy.left_out_hooks import LeftOutHooks, find_left_out_hooks
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_retry_sets
 from cinderbank.client.spec_overrides import with_fields
@@ -23,6 +24,10 @@ class RetryPlan:
     pvcs: list[str] = field(default_factory=list)
     """The PVCs whose volumes are replaced."""
     left_out_hooks: list[LeftOutHooks] = field(default_factory=list)
+
+    @property
+    def has_drills(self) -> bool:
+        return any(each["spec"].get("drill") for each in self.bodies)
 
 
 def plan_retries(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> RetryPlan:
@@ -45,7 +50,8 @@ def plan_retries(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[s
             )
         is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
         volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
-        found.bodies.append(new_object(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
+        body = new_object(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name)
+        found.bodies.append(as_requested_drill(body, raw) if spec.get("drill") else body)
     backups = {str(at): each["spec"] for at, each in enumerate(found.bodies) if each["kind"] == VOLUME_BACKUP}
     found.left_out_hooks = list(find_left_out_hooks(cluster, backups, {}).values())
     if rollbacks:

@@ -9,12 +9,13 @@ from cinderbank.client import cancellation, deletion
 from cinderbank.client.cancellation import CancelRefusal
 from cinderbank.client.cluster import Cluster, parse_kind, title
 from cinderbank.client.creation import create_once, with_name
+from cinderbank.client.drill.history import delete_old_drills
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.rollback_target import require_still_free
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.retry import plan_retries
 from cinderbank.client.volumes.objects import to_cached_object
-from cinderbank.errors import InvalidSpec, SourceGone, format_names
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
@@ -63,7 +64,11 @@ class Retry(_ObjectMutation):
         def start() -> Raw:
             if repeats.pvcs:
                 require_still_free(cluster, repeats.pvcs, bodies[0])
-            return created_response([create_once(cluster, each) for each in bodies])
+            created = [create_once(cluster, each) for each in bodies]
+            if repeats.has_drills:
+                with suppress(Forbidden):  # a Role may allow creating restores, but not deleting them
+                    delete_old_drills(cluster)
+            return created_response(created)
 
         warnings = [*repeats.notes, *(each.sentence for each in repeats.left_out_hooks)]
         return MutationPlan(

@@ -15,8 +15,8 @@ from cinderbank.cli.option_types import ClusterOptions
 from cinderbank.client.drill.continuation import UNREPORTED_ANNOTATION
 from cinderbank.client.drill.targets import DrillRequest, TargetFinder
 from cinderbank.errors import Forbidden
-from cinderbank.facts import GIB
-from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.facts import GIB, JobFailed
+from cinderbank.kube.paths import namespace_path, object_path, pvc_path
 from cinderbank.policy.volume_selection import REQUESTED_DRILL_LABEL
 from tests.simulation.scenarios.test_cluster_bank_commands import PARENT, POLICY, Terminal
 from tests.simulation.scenarios.test_documented_procedures import _blocks, _follow
@@ -267,3 +267,34 @@ def test_repeated_commands_keep_the_five_newest_drills(site):
     names = [_report(site, "--pvc data")["team/data"]["restore"] for _ in range(7)]
     site.run(MINUTE)
     assert {each.metadata.name for each in _drills(site)} == set(names[-5:])
+
+
+def _fail_jobs(site, fails):
+    for jobs in site.jobs.values():
+        jobs.failure_of = lambda request: JobFailed("InvalidConfiguration", "no", False) if fails else None
+
+
+def test_the_retries_of_a_scheduled_drill_count_and_are_deleted(site):
+    _fail_jobs(site, True)
+    site.edit(PARENT, "", policy={"drill": {}})
+    site.run(20 * MINUTE)
+    [failed] = [each.metadata.name for each in _drills(site) if each.metadata.namespace == "shop"]
+    for _ in range(3):
+        site.admin(f"retry -n shop restore/{failed} --wait", 1)
+    assert sum(each.metadata.namespace == "shop" for each in _drills(site)) == 2
+    _fail_jobs(site, False)
+    site.admin(f"retry -n shop restore/{failed} --wait")
+    site.run(10 * MINUTE)
+    assert sum(each.metadata.namespace == "shop" for each in _drills(site)) == 2
+    assert site.reason(POLICY, "shop", condition="Drilled") == "DrillsPassed"
+
+
+def test_old_drills_are_deleted_for_a_user_who_may_not_list_pvcs(site):
+    _fail_jobs(site, True)
+    site.admin("drill -n shop", 1)
+    [failed] = _drills(site)
+    site.answers[pvc_path("shop")] = 403, {"kind": "Status", "reason": "Forbidden", "message": "forbidden"}
+    _fail_jobs(site, False)
+    site.admin(f"retry -n shop restore/{failed.metadata.name} --wait")
+    site.run(MINUTE)
+    assert [each.holds("Verified") for each in _drills(site)] == [True]

@@ -13,6 +13,7 @@ from cinderbank.cli.backends.options import FollowOptions
 from cinderbank.cli.backends.select import TIMEOUT
 from cinderbank.cli.cluster import CREDENTIALS, cluster_of, print_problems
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, int_arg, list_option, not_empty, options
+from cinderbank.cli.drill.old_drills import tidy_up_drills
 from cinderbank.cli.drill.report import EXCLUDED, PLANNED, is_success, label_of, print_report, problem_of, to_row
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.outages import run_through_outages
@@ -20,7 +21,6 @@ from cinderbank.cli.output.formats import Row, say
 from cinderbank.cli.progress import ProgressDisplay
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.drill.continuation import find_unreported, outdated_drills, remove_marks
-from cinderbank.client.drill.history import delete_old_drills
 from cinderbank.client.drill.runner import Attempt, DrillRunner
 from cinderbank.client.drill.targets import DrillRequest, TargetFinder
 from cinderbank.errors import CinderbankError
@@ -163,7 +163,4 @@ def _tidy_up(cluster: Cluster, request: DrillRequest, attempts: Sequence[Attempt
     except CinderbankError as error:
         say(f"Warning: a repeat of this command within a day may report these drills again: {error.message}.")
     for namespace in sorted({each.target.drill_namespace for each in attempts if each.drill}):
-        try:
-            delete_old_drills(Cluster(cluster.api, namespace))
-        except CinderbankError as error:
-            say(f"Warning: the old drills of namespace {namespace} were not deleted: {error.message}.")
+        tidy_up_drills(Cluster(cluster.api, namespace))

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.client.cluster import Cluster
-from cinderbank.errors import Conflict
+from cinderbank.errors import Conflict, Forbidden
 from cinderbank.kube.drill_records import DrillResult, drill_result, drilled_pvc, drilled_volume_id, drills_among
 from cinderbank.kube.objects import VOLUME_RESTORE
 from cinderbank.kube.paths import pvc_path
@@ -47,7 +47,11 @@ def needless_drills(requested: Sequence[VolumeRestore], pvcs: Collection[str], n
 def delete_old_drills(cluster: Cluster) -> None:
     """Delete the needless drills of the namespace. Raises what KubeApi raises."""
     requested = drills_among(cluster.all(VOLUME_RESTORE, f"{REQUESTED_DRILL_LABEL}=true"))
-    pvcs = {raw["metadata"]["name"] for raw in cluster.api.list_all(pvc_path(cluster.namespace))}
+    try:
+        pvcs = {raw["metadata"]["name"] for raw in cluster.api.list_all(pvc_path(cluster.namespace))}
+    except Forbidden:
+        # cinderbank's own roles do not show PVCs. None is known to be deleted, so only newer drills displace theirs.
+        pvcs = set(filter(None, map(drilled_pvc, requested)))
     for drill in needless_drills(requested, pvcs, datetime.now(UTC)):
         with suppress(Conflict):  # another object has its name by now
             cluster.api.delete(cluster.path(dict(drill.raw)), drill.metadata.uid)

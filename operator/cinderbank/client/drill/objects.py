@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass
 
-from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, raw_json
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore, raw_json
 from cinderbank.client.cluster import Cluster, new_object
 from cinderbank.client.creation import with_name
 from cinderbank.client.run_specs import backup_source
 from cinderbank.kube.backup_records import backup_of
-from cinderbank.kube.drill_records import PVC_ANNOTATION
+from cinderbank.kube.drill_records import PVC_ANNOTATION, drilled_pvc, drilled_volume_id
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.volume_selection import (
@@ -17,7 +17,9 @@ from cinderbank.policy.volume_selection import (
     VOLUME_LABEL,
     is_reserved_label,
 )
+from cinderbank.text.mappings import deep_merge
 
+_RUN_LABELS = (POLICY_LABEL, RUN_LABEL)
 _MAX_NAME_PREFIX = 44
 """Leaves space for `-drill` within what `new_object` keeps of a name."""
 
@@ -54,7 +56,7 @@ def build_drill(cluster: Cluster, order: DrillOrder) -> Raw:
     if run := _find_policy_run(cluster, order):
         spec = run.policy.spec
         labels |= {key: value for key, value in spec.template.metadata.labels.items() if not is_reserved_label(key)}
-        labels |= {key: run.backup.metadata.labels[key] for key in (POLICY_LABEL, RUN_LABEL)}
+        labels |= {key: run.backup.metadata.labels[key] for key in _RUN_LABELS}
         credentials = credentials or dict(raw_json(spec.template.spec.cloud_credentials_ref))
         if spec.drill:
             volume_type = volume_type or spec.drill.volume_type
@@ -72,6 +74,22 @@ def build_drill(cluster: Cluster, order: DrillOrder) -> Raw:
     body["metadata"]["labels"] = labels
     body["metadata"]["annotations"] = {PVC_ANNOTATION: order.pvc} if order.pvc else {}
     return with_name(body)
+
+
+def as_requested_drill(body: Raw, retried: Raw) -> Raw:
+    """Return the retry of a drill with the label of a requested one, without which nothing would ever delete it."""
+    original = VolumeRestore(retried)
+    labels = {REQUESTED_DRILL_LABEL: "true"}
+    annotations = {}
+    if body["spec"].get("source") == retried["spec"].get("source"):
+        # It tests the same backup, so it joins the history of that PVC, and counts for the same run of a policy.
+        inherited = original.metadata.labels.items()
+        labels |= {key: value for key, value in inherited if key in _RUN_LABELS or not is_reserved_label(key)}
+        if volume_id := drilled_volume_id(original):
+            labels[VOLUME_LABEL] = volume_id.lower()
+        if pvc := drilled_pvc(original):
+            annotations[PVC_ANNOTATION] = pvc
+    return deep_merge(body, {"metadata": {"labels": labels, "annotations": annotations}})
 
 
 def _find_policy_run(cluster: Cluster, order: DrillOrder) -> _PolicyRun | None:
