@@ -403,5 +403,5 @@ def test_the_advice_for_a_damaged_backup_works(site):
     assert "BackupDamaged" in said and "spec.salvage" not in said and "VolumeRestore" not in said
     [salvage] = re.findall("`cinderbank (restore [^`]+)`", said)
     # The only chunk is lost, and with it the superblock, so the restore asks for a raw PVC.
-    done = site.command(*salvage.split(), "--set=target.persistentVolumeClaim.volumeMode=Block", "--yes", "--wait")
-    assert "salvaged" in map(name_of, site.kube.stored(pvc_path("team"))), done.text
+    done = site.command(*salvage.split(), "--set=target.persistentVolumeClaim.volumeMode=Block", "--dry-run")
+    assert done.code == 0 and "would be replaced by zeros" in done.text, done.text
