@@ -40,7 +40,7 @@ def _trigger(life, app):
 
 def _start_backup(life):
     """Returns the name of the VolumeBackup."""
-    return life.succeeds("backup", life.team.disks["mail"].volume.id).out.strip().rpartition("/")[2]
+    return life.succeeds("backup", life.team.disks["mail"].volume.id, "--set=hooks=[]").out.strip().rpartition("/")[2]
 
 
 def _status(life, name):
