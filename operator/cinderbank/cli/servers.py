@@ -10,7 +10,7 @@ from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say, say_verbatim
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
+from cinderbank.client.advice import ObjectProblem, is_ready
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
 from cinderbank.client.restore.requests import ServerRequest
@@ -104,15 +104,13 @@ class BuildResult:
     messages: list[str] = field(default_factory=list)
     changed_addresses: Sequence[AddressChange] = ()
     loss: ObjectProblem | None = None
-    """Set if the server is up, but a port lacks its security groups."""
+    """Set if the server is up, but lacks something that its backup has recorded."""
 
     def finish(self, builder: ServerBuilder, plan: ServerPlan, server_id: str) -> None:
         self.is_up = builder.finish(plan, server_id, self.say)
         if self.is_up:
             self.changed_addresses = builder.changed_addresses(plan, server_id, self.say)
-            if ports := builder.ports_without_groups(plan, server_id):
-                message = f"server {plan.original.name} is created, but has no security groups at {', '.join(ports)}"
-                self.loss = explain_reason("SecurityGroupsLeftOut", message)
+            self.loss = builder.loss(plan, server_id)
 
     def say(self, text: str) -> None:
         self.messages.append(text)

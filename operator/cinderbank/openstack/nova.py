@@ -228,12 +228,16 @@ class OpenStackNova:
         )
         return details, bool(root)
 
-    def _read_server_groups(self, server: ServerFacts) -> tuple[ServerGroup, ...] | None:
-        """Return the groups that have the server. Warn and return None if Nova does not list them."""
+    def server_groups_of(self, server_id: str) -> list[ServerGroup]:
+        """Return the groups that have the server."""
         call = Call("list", "server groups")
+        response = read(self._proxy, self._url("/os-server-groups", call), call, microversion=MICROVERSION)
+        return _parse_groups_of(server_id, response, call)
+
+    def _read_server_groups(self, server: ServerFacts) -> tuple[ServerGroup, ...] | None:
+        """Warn and return None if Nova does not list them."""
         try:
-            response = read(self._proxy, self._url("/os-server-groups", call), call, microversion=MICROVERSION)
-            groups = _parse_groups_of(server.id, response, call)
+            groups = self.server_groups_of(server.id)
         except CinderbankError as error:
             log.warning("server %s is backed up without its server groups: %s", server.name, error)
             return None

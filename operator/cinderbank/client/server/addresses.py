@@ -33,27 +33,30 @@ class AddressChange:
 
 def with_free_addresses(port: PlannedPort, use: NetworkUse) -> PlannedPort:
     """Return the port with the old addresses that it asks for, and a warning for each other one."""
+    expected = []
     free = []
     for address in port.old_addresses:
-        if obstacle := _obstacle(address, use):
-            port = without_addresses(port, [address], obstacle)
+        if cause := _why_not_offered(address, use.subnets):
+            port = without_addresses(port, [address], cause)
+            continue
+        expected.append(address)
+        if holder := next((each for each in use.ports if address in each.addresses), None):
+            port = without_addresses(port, [address], f"port {holder.id} has it")
         else:
             free.append(address)
-    return replace(port, addresses=tuple(free), subnets=tuple(use.subnets))
+    return replace(port, expected_addresses=tuple(expected), addresses=tuple(free), subnets=tuple(use.subnets))
 
 
 def without_addresses(port: PlannedPort, addresses: Sequence[str], cause: str) -> PlannedPort:
     return port.warning(f"it does not get {', '.join(addresses)} back, because {cause}")
 
 
-def _obstacle(address: str, use: NetworkUse) -> str:
-    subnet = next((each for each in use.subnets if each.has(address)), None)
+def _why_not_offered(address: str, subnets: Sequence[Subnet]) -> str:
+    subnet = next((each for each in subnets if each.has(address)), None)
     if subnet is None:
         return "no subnet of its network has it"
     if subnet.is_automatic:
         return "its subnet derives addresses from the MAC address"
-    if holder := next((each for each in use.ports if address in each.addresses), None):
-        return f"port {holder.id} has it"
     return ""
 
 

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import POLL_SECONDS
 from cinderbank.client.server import ports as server_ports
 from cinderbank.client.server.addresses import (
@@ -19,6 +20,7 @@ from cinderbank.client.server.addresses import (
     with_free_addresses,
     without_addresses,
 )
+from cinderbank.client.server.losses import BuiltServer, matching_ports, server_loss
 from cinderbank.client.server.new_ports import MAY_BE_BUILDING, NewPorts
 from cinderbank.client.server.plan import ServerOptions, ServerPlan, group_warning, plan_server, restored_from
 from cinderbank.client.server.ports import PlannedPort
@@ -93,6 +95,8 @@ class ServerBuilder:
             subnets = self._neutron.subnets(network.id)
             listed = self._neutron.ports(network_id=network.id)
         except (Forbidden, AuthRefused) as error:
+            # Nothing shows that the network lacks these addresses.
+            port = replace(port, expected_addresses=port.old_addresses)
             return without_addresses(port, port.old_addresses, error.message)
         # A free port with its own name holds the addresses for this very server.
         others = [each for each in listed if each.device_id or each.name != plan.port_name(index)]
@@ -244,20 +248,40 @@ class ServerBuilder:
             say(f"Warning: server {plan.original.name}: {each}.")
         return changes
 
-    def ports_without_groups(self, plan: ServerPlan, server_id: str) -> list[str]:
-        """Return the labels of the built server's ports whose groups are unknown, and that nobody has given any since."""
-        unknown = [index for index, port in enumerate(plan.ports) if port.has_unknown_groups]
-        if not unknown or not plan.original.security_groups:
+    def loss(self, plan: ServerPlan, server_id: str) -> ObjectProblem | None:
+        """Return what a built server lacks of its backup, if anything."""
+        built = BuiltServer(
+            ports=self._ports_of(server_id) if plan.ports else (),
+            is_in_server_group=self._is_in_server_group(plan, server_id),
+            ports_of_twins=self._ports_of_twins(plan, server_id),
+        )
+        return server_loss(plan, built)
+
+    def _ports_of(self, server_id: str) -> Sequence[PortFacts]:
+        with suppress(CinderbankError):  # nothing then shows that the ports are complete
+            return self._neutron.ports(device_id=server_id)
+        return ()
+
+    def _is_in_server_group(self, plan: ServerPlan, server_id: str) -> bool:
+        if not plan.original.server_groups:  # then the answer does not matter
+            return False
+        with suppress(CinderbankError):
+            return bool(self._nova.server_groups_of(server_id))
+        return bool(plan.server_group_id)
+
+    def _ports_of_twins(self, plan: ServerPlan, server_id: str) -> list[PortFacts]:
+        if all(each.addresses == each.expected_addresses for each in plan.ports):  # it got all its addresses
             return []
-        attached: Sequence[PortFacts] = ()
-        with suppress(CinderbankError):  # nothing then shows that the ports were completed
-            attached = self._neutron.ports(device_id=server_id)
-        labels = []
-        for index in unknown:
-            found = _find_port(plan, index, attached)
-            if found is None or _has_only_planned_settings(found.settings, plan.ports[index]):
-                labels.append(plan.port_label(index))
-        return labels
+        twin_ids = [plan.original.id]
+        with suppress(CinderbankError):  # an address of an unknown twin then counts as lost
+            for other in self._nova.servers():
+                origin = restored_from(other)
+                if origin and origin[0] == plan.original.id and other.id != server_id:
+                    twin_ids.append(other.id)
+        ports: list[PortFacts] = []
+        for twin_id in twin_ids:
+            ports += self._ports_of(twin_id)
+        return ports
 
     def clean_up(self, plan: ServerPlan, say: Say) -> None:
         """Delete the marked ports that no server has, also those of an earlier command with other options."""
@@ -290,19 +314,11 @@ def _report_kept(port_ids: Sequence[str], say: Say) -> None:
 
 def _remaining_steps(plan: ServerPlan, attached: Sequence[PortFacts]) -> Iterator[str]:
     for index, port in enumerate(plan.ports):
-        found = _find_port(plan, index, attached)
+        found = matching_ports(plan, index, attached)
         # If the port has more than the plan gives it, an earlier command or the user has completed it.
-        if found and _has_only_planned_settings(found.settings, port):
-            steps = [each.format(found.id) for each in port.warnings if each.set_options]
+        if port.found_network and len(found) == 1 and _has_only_planned_settings(found[0].settings, port):
+            steps = [each.format(found[0].id) for each in port.warnings if each.set_options]
             yield from (f"{plan.port_label(index)}: {each}" for each in steps)
-
-
-def _find_port(plan: ServerPlan, index: int, attached: Sequence[PortFacts]) -> PortFacts | None:
-    network = plan.ports[index].found_network
-    network_id = network.id if network else None
-    on_network = [each for each in attached if each.settings.network_id == network_id]
-    found = [each for each in on_network if each.name == plan.port_name(index)] or on_network
-    return found[0] if len(found) == 1 else None
 
 
 def _has_only_planned_settings(settings: PortSettings, port: PlannedPort) -> bool:

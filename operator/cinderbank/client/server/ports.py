@@ -3,6 +3,7 @@
 1. A port gets only the security groups that it had, unless an option names others.
 2. A port that was filtered stays filtered, or the server is not created.
 3. A setting that is unknown or not allowed is left out, so that the port passes less traffic, and a warning says so.
+   losses.py then finds what the built server lacks.
 """
 
 import shlex
@@ -15,6 +16,7 @@ from cinderbank.openstack.server_creation import address_pair_option
 
 DEFAULT_GROUP = "default"
 _ADD_GROUP = "--security-group=GROUP"
+_UNFILTER = "--disable-port-security"
 _ONLY_OWNER = "only the network's owner or an administrator may"
 
 
@@ -45,6 +47,8 @@ class PlannedPort:
     is_filtered: bool | None = None
     """Whether it has port security. None leaves that to its network."""
     address_pairs: tuple[AddressPair, ...] = ()
+    omitted_pairs: tuple[AddressPair, ...] = ()
+    """The address pairs of its original that it does not get."""
     is_disabled: bool = False
     warnings: tuple[PortWarning, ...] = ()
     problem: str = ""
@@ -54,6 +58,8 @@ class PlannedPort:
     """True if another project shares one of its groups with this one."""
     old_addresses: tuple[str, ...] = field(default=(), compare=False)
     """The fixed addresses of its original."""
+    expected_addresses: tuple[str, ...] = ()
+    """Those of them that its network can give to a port, even if they are taken."""
     addresses: tuple[str, ...] = ()
     """Those of them that it asks for; see addresses.py."""
     subnets: tuple[Subnet, ...] = ()
@@ -68,6 +74,11 @@ class PlannedPort:
     def has_unknown_groups(self) -> bool:
         """True if it gets no security groups, because nothing shows which of its server's groups it should have."""
         return any(_ADD_GROUP in each.set_options for each in self.warnings)
+
+    @property
+    def should_be_unfiltered(self) -> bool:
+        """True if its original had no port security, but these credentials may not disable that."""
+        return any(_UNFILTER in each.set_options for each in self.warnings)
 
     @property
     def explicit_port_security(self) -> bool | None:
@@ -102,7 +113,8 @@ def _as_stored(port: Port, server: ServerDescription, options: PortOptions) -> P
     network = options.network_map.get(port.network, port.network)
     if security := port.security:
         groups = _renamed(security.groups, options.security_group_map)
-        return PlannedPort(network, groups, security.enabled, security.allowed_address_pairs, bool(security.admin_down))
+        pairs = security.allowed_address_pairs
+        return PlannedPort(network, groups, security.enabled, pairs, is_disabled=bool(security.admin_down))
     # The backup has only Nova's list, which merges the groups of all ports.
     groups = _renamed(server.security_groups, options.security_group_map)
     if not server.security_groups:
@@ -158,7 +170,7 @@ def _with_named_groups(port: PlannedPort, groups: tuple[str, ...]) -> PlannedPor
 def without_address_pairs(port: PlannedPort, reason: str) -> PlannedPort:
     if not port.address_pairs:
         return port
-    return replace(port, address_pairs=()).warning(
+    return replace(port, address_pairs=(), omitted_pairs=port.address_pairs).warning(
         f"its allowed address pairs are not set, because {reason}. This sets them",
         *map(address_pair_option, port.address_pairs),
     )
@@ -184,7 +196,7 @@ def fit_to_network(port: PlannedPort, network: Network) -> PlannedPort:
     return replace(port, is_filtered=True).warning(
         f"it had no port security, which {_ONLY_OWNER} disable. It passes no traffic until you add a security group,"
         " or they run",
-        "--disable-port-security",
+        _UNFILTER,
     )
 
 
@@ -201,7 +213,7 @@ def fit_to_any_network(port: PlannedPort) -> PlannedPort:
     if port.is_filtered is False:
         return port.warning(
             f"it had no port security, which {_ONLY_OWNER} disable. If its network has it, it passes no traffic until",
-            "--disable-port-security",
+            _UNFILTER,
         )
     if port.explicit_port_security:
         return port.warning(f"{_ONLY_OWNER} use --enable-port-security; omit it if the network has port security")
