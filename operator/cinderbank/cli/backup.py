@@ -11,7 +11,7 @@ from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes, RunOrder
 from cinderbank.cli.backends.options import BackendOptions
-from cinderbank.cli.backends.select import RUN_OPTIONS, choose_backend, open_backend, request_of
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE, RUN_OPTIONS, choose_backend, open_backend, request_of
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.left_out_hooks import report_left_out_hooks
@@ -138,6 +138,7 @@ class BackupOptions(BackendOptions):
     pair_option("--tag", "NAME=VALUE", "store this tag with the backups"),
     Option("--description", metavar="TEXT", help="store this text with the backups"),
     Option("--full", action="store_true", help="create a full backup instead of an incremental one"),
+    ALLOW_INCOMPLETE,
     CONFIRMATION,
     *RUN_OPTIONS,
 )

@@ -15,7 +15,7 @@ COMMAND_GROUPS = {
     "backup": {
         "What to back up": "--pvc --selector --server --root-disk --no-root-disk --skip-ephemeral-disks"
         " --all-volumes --exclude",
-        "New backups": "--tag --description --full",
+        "New backups": "--tag --description --full --allow-incomplete",
     },
     "restore": {
         "What to restore": "--pvc --server --all-volumes --all-pvcs --all-namespaces --exclude-namespace"
@@ -55,7 +55,7 @@ COMMAND_GROUPS = {
         "Object store": "--endpoint --bucket --prefix --region --access-key-id-file --secret-access-key-file"
         " --session-token-file --ca-file",
         "Whole cluster": "--cluster --namespace-selector --now",
-        "After a failover": "--failover-from --all-namespaces",
+        "After a failover": "--failover-from --all-namespaces --allow-incomplete",
     },
     "files get": {"Destination": "--to --tar --allow-incomplete"},
     "bank check": {"Which backups": "--site --volume --since --until --bucket-time"},

@@ -6,7 +6,7 @@ from functools import partial
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import find_runs, start
 from cinderbank.cli.backends.options import FollowOptions
-from cinderbank.cli.backends.select import TIMEOUT, WAIT
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE, TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, suggest
 from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, options
 from cinderbank.cli.drill.old_drills import tidy_up_drills
@@ -23,7 +23,7 @@ class RetryOptions(FollowOptions):
     set: Pairs
 
 
-@options(RetryOptions, OBJECTS, SET, CONFIRMATION, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
+@options(RetryOptions, OBJECTS, SET, CONFIRMATION, WAIT, TIMEOUT, ALLOW_INCOMPLETE, *CLUSTER, OUTPUT)
 def retry(arguments: RetryOptions) -> int:
     """Retry failed or canceled backups and restores.
 

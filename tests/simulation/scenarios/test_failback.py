@@ -169,6 +169,16 @@ def test_one_command_protects_b(shop):
         assert _protected(other) == ["restored", "restored-2"]
 
 
+@pytest.mark.sweep
+def test_b_is_not_protected_if_a_backup_lacks_a_property(shop):
+    with _after_the_runbook(shop) as other:
+        for volume in other.cloud.volumes.values():
+            volume.image_metadata.update(license="x" * 5000)
+        said = other.runs(*PROTECT, code=1).text
+        assert "PropertiesNotBackedUp" in said and "volumes are protected" not in said
+        other.runs(*PROTECT, "--allow-incomplete")
+
+
 def test_a_volume_that_came_through_the_writable_bank_must_be_protected_too(shop):
     with _after_the_runbook(shop) as other:
         _protected(other)

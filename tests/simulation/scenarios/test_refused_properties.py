@@ -1,4 +1,5 @@
-"""Scenarios of restores whose cloud refuses an image property of `team/data`. `team/wal` has one of its old site."""
+"""Scenarios of restores whose cloud refuses an image property of `team/data`. `team/wal` has one of its old site.
+The last ones are of backups for which a property is too long."""
 
 import json
 
@@ -9,6 +10,7 @@ from tests.simulation.support.two_sites import TwoSites
 AT_A = "--context a -n team"
 MOVE = "move --from a --to b -n team --yes"
 REFUSED = ("PropertiesRefused", "release_notes", "--allow-incomplete")
+NOT_BACKED_UP = ("PropertiesNotBackedUp", "license")
 
 
 def prepare(clock, folder):
@@ -69,3 +71,26 @@ def test_a_move_completes_and_fails(sites):
 def test_a_move_can_accept_the_loss(sites):
     sites.scale(0, sites.a)
     sites.runs(f"{MOVE} --allow-incomplete", "Moved 2 PVCs")
+
+
+def add_long_property(sites):
+    sites.a.volume("team", "wal").image_metadata.update(license="x" * 5000)
+
+
+def test_a_backup_without_a_long_property_completes_and_fails(sites):
+    add_long_property(sites)
+    backup = f"backup {AT_A} --pvc wal --set hooks=[]"
+    result = json.loads(sites.runs(f"{backup} --wait -o json", *NOT_BACKED_UP, code=1).out)
+    assert [each["status"]["phase"] for each in result["items"]] == ["Completed"]
+    [problem] = result["problems"]
+    sites.runs(f"wait {AT_A} {problem['name']}", *NOT_BACKED_UP, code=1)
+    sites.runs(f"wait {AT_A} {problem['name']} --allow-incomplete")
+    sites.runs(f"{backup} --wait --allow-incomplete")
+
+
+@pytest.mark.sweep
+def test_a_move_fails_for_what_its_final_backup_lacks(sites):
+    add_long_property(sites)
+    sites.b.cloud.longest_property = 1000
+    sites.scale(0, sites.a)
+    sites.runs(MOVE, *NOT_BACKED_UP, "Moved 2 PVCs", code=1)

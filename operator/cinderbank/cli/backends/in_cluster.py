@@ -26,7 +26,7 @@ from cinderbank.client.catalog.operator_source import OperatorSource
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.dry_runs import RestoreCheck, check_with_operator
 from cinderbank.client.policy.specs import policies_by_volume
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.client.restore.plan import COMMAND_ANNOTATION
 from cinderbank.client.restore.planner import start_restores
 from cinderbank.client.restore.volume_target import VolumePlan
@@ -336,7 +336,7 @@ def follow(
         if finish:
             finish(objects)
         return INTERRUPTED
-    losses = refused_properties(objects, is_accepted=arguments.allow_incomplete)
+    losses = lost_properties(objects, is_accepted=arguments.allow_incomplete)
     code = report_results(objects, arguments.output, {**(skipped or {}), **losses})
     print_labeled(
         (("Next:", next_step_for(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr

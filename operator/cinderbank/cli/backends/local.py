@@ -41,7 +41,7 @@ from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import new_object, title
 from cinderbank.client.dry_runs import RestoreCheck, read_check
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.client.restore.volume_target import VolumePlan
 from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts
@@ -339,7 +339,7 @@ def _run_and_report(
         # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
         results = [run for run in runs if run not in begun.outdated or run.state.outcome is None]
         objects = [run.raw for run in results]
-        losses = refused_properties(objects, is_accepted=arguments.allow_incomplete)
+        losses = lost_properties(objects, is_accepted=arguments.allow_incomplete)
         code = report_results(objects, arguments.output, {**skipped, **(problems or {}), **losses})
         if losses:
             code = FAILED

@@ -31,7 +31,7 @@ WAIT = Option("-w", "--wait", action="store_true", help="show progress until the
 ALLOW_INCOMPLETE = Option(
     "--allow-incomplete",
     action="store_true",
-    help="accept that the cloud refuses properties of a restored volume, instead of exiting with 1",
+    help="accept that a backup or a restored volume lacks metadata or image properties, instead of exiting with 1",
 )
 TIMEOUT = Option("--timeout", type=_parse_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
 BANK = Option(

@@ -12,6 +12,7 @@ from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import start
+from cinderbank.cli.backends.select import ALLOW_INCOMPLETE
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
 from cinderbank.cli.command import (
@@ -103,6 +104,7 @@ def _file_option(name: str, text: str) -> Option:
         action="store_true",
         help="with --failover-from: process every namespace with that bank",
     ),
+    ALLOW_INCOMPLETE,
     Option(
         "--lock",
         type=str.capitalize,

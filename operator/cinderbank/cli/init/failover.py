@@ -17,6 +17,7 @@ from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import DAILY_SCHEDULE, default_rpo, policy_body, policy_spec
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.lineage import CSI_PVC_NAMESPACE
@@ -97,13 +98,16 @@ def wait_for_backups(
         say(f"Waiting for the backups; {FIRST_BACKUP_MAY_BE_FULL}. They continue if you interrupt this command.")
     for cluster, backups, options in runs:
         ended += watch(cluster, backups, options, lambda raw: has_succeeded(raw) or is_stalled(raw))
+    losses = lost_properties(ended, is_accepted=arguments.allow_incomplete)
     if ended:
-        report_results(ended, arguments.output)
+        report_results(ended, arguments.output, losses)
     if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_succeeded(raw))}:
         say(
             f"These namespaces are not fully protected: {format_names(sorted(namespaces))}."
             " Run the same command to retry."
         )
+        return FAILED
+    if losses:
         return FAILED
     say(
         "It would then run the policies, or create one." if arguments.dry_run else "The restored volumes are protected."

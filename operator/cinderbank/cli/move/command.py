@@ -29,7 +29,7 @@ from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest
 from cinderbank.client.move.site_watch import SiteWatch
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces, problem_of
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.errors import CinderbankError, InvalidSpec, format_count
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.objects import Raw
@@ -176,7 +176,9 @@ def _carry_out(plan: MovePlan, arguments: MoveOptions) -> int:
         code = _follow([], [each.check_again() for each in moves if each.is_completed], watches, None)
     losses: dict[str, ObjectProblem] = {}
     for namespace_move in moves:
-        losses |= refused_properties(namespace_move.objects, is_accepted=arguments.allow_incomplete)
+        # What the final backup has left out is missing at the target, too.
+        runs = [*namespace_move.backups.values(), *namespace_move.objects]
+        losses |= lost_properties(runs, is_accepted=arguments.allow_incomplete)
     report.print_results(plan, moves, losses, arguments)
     return code or (FAILED if losses or any(each.problem for each in moves) else OK)
 

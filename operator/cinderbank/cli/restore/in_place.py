@@ -16,7 +16,7 @@ from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.rollback_target import EarlierRollback, RollbackPlan, RollbackState
 from cinderbank.client.pvc.rollbacks import REPORTED_ANNOTATION, PvcRestore, RollbackRestores
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.restore.planner import start_restores
 from cinderbank.errors import CinderbankError, format_names
@@ -79,7 +79,7 @@ def _follow_rollback(cluster: Cluster, arguments: BackendOptions, restores: list
         if all(map(is_ready, found)):
             if code := wait_for_pods(cluster, found, arguments, began):
                 return code  # not marked as reported, so a repeated command checks the Pods and does not roll back
-            if refused_properties(found, is_accepted=arguments.allow_incomplete):
+            if lost_properties(found, is_accepted=arguments.allow_incomplete):
                 return FAILED  # likewise, so that a script that retries does not roll back again
             patch = {"metadata": {"annotations": {REPORTED_ANNOTATION: "true"}}}
             with suppress(CinderbankError):  # the next command then only repeats the result

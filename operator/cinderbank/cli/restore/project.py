@@ -26,7 +26,7 @@ from cinderbank.cli.servers import (
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready, is_stalled
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import title
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.client.restore.planner import make_plan
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.server.build import ServerBuilder
@@ -154,7 +154,7 @@ def _run(backend: Backend, plan: ProjectPlan, state: ProjectState, request: Serv
     failed = [each for each in servers if each.action is ServerAction.NOT_POSSIBLE]
     problems = {**plan.table.problems, **{it.label: explain_reason(SERVER_NOT_RESTORED, it.message) for it in failed}}
     problems |= losses
-    problems |= refused_properties(runs, is_accepted=request.allow_incomplete)
+    problems |= lost_properties(runs, is_accepted=request.allow_incomplete)
     rows = list(map(_server_row, servers))
     code = report_results(runs, output, problems, {"servers": rows, "alreadyRestored": _reused_rows(plan)})
     if output != "json":

@@ -26,7 +26,7 @@ from cinderbank.client.pvc.recovery import plan_recovery
 from cinderbank.client.pvc.recovery_plan import NamespacePlan, RecoveryPlan, assess_readiness, with_readiness_problems
 from cinderbank.client.pvc.recovery_restores import RecoveryRestores
 from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED, lost_reservations
-from cinderbank.client.restore.losses import refused_properties
+from cinderbank.client.restore.losses import lost_properties
 from cinderbank.client.restore.planner import start_restores
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
@@ -241,7 +241,7 @@ class Recovery:
         plan = self._plan
         parts = {name: replace(part, running=self._of_part(part)) for name, part in plan.namespaces.items()}
         readiness = assess_readiness(parts, request)
-        losses = refused_properties(self._restores.values(), is_accepted=self._arguments.allow_incomplete)
+        losses = lost_properties(self._restores.values(), is_accepted=self._arguments.allow_incomplete)
         self._print_restores(parts.values(), losses)
         if not is_settled:
             say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")

@@ -187,3 +187,13 @@ def test_a_restore_fails_for_an_image_property_that_cinder_rejects(run, cloud):
     [problem] = result["problems"]
     assert problem["reason"] == "PropertiesRefused" and "owner@team" in problem["message"]
     run("restore v0 --name other --yes --allow-incomplete")
+
+
+def test_a_backup_fails_for_an_image_property_that_is_too_long(run, cloud):
+    [source] = cloud.things["volumes"].values()
+    source["volume_image_metadata"] = {"license": "x" * 5000}
+    result = json.loads(run("backup v0 -o json", 1).out)
+    assert [each["status"]["phase"] for each in result["items"]] == ["Completed"]
+    [problem] = result["problems"]
+    assert problem["reason"] == "PropertiesNotBackedUp" and "license" in problem["message"]
+    assert "license" in run("backup v0 --allow-incomplete").err
