@@ -45,7 +45,7 @@ def newest_wiring(nova):
 @pytest.mark.sweep
 def test_each_port_gets_its_own_groups(nova, shop):
     command(BACK_UP)
-    _, err = command(RESTORE)
+    _, err = command(RESTORE, 1)  # it lacks the address pairs
     assert newest_wiring(nova) == [("wan", ["web"]), ("lan", ["db"])]
     assert "rules are not compared" in err and "original server still exists" in err
 
@@ -66,6 +66,7 @@ def test_a_project_is_not_restored_until_its_ports_have_groups(nova, shop):
     command(BACK_UP)
     nova.rule = lambda request: None
     nova.delete(shop["id"])
+    nova.neutron.ports.clear()
     restore = "restore --server '*' --create-server --yes --bank ./bank -o json"
     for _ in range(2):
         result = json.loads(command(restore, 1)[0])

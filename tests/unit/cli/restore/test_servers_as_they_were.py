@@ -42,7 +42,11 @@ def test_a_pattern_starts_no_stopped_server_but_keeps_its_volumes_and_its_addres
     assert db["changedAddresses"] == [{"network": "lan", "old": ["10.0.0.2"], "new": ["10.0.0.3"]}]
     assert contents(nova) == {"servers": ["db"], "volumes": ["db-0", "db-old-0"], "ports": 3, "images": 0}
 
-    assert command(f"{RESTORE} --start-stopped")["items"] == []
+    result = command(f"{RESTORE} --start-stopped", 1)
+    [problem] = result["problems"]
+    assert (
+        result["items"] == [] and "server db is created, but lacks the fixed addresses 10.0.0.2" in problem["message"]
+    )
     assert [it["fixed_ips"] for it in nova.ports_of(server(nova, "db-old")["id"])] == [[{"ip_address": "10.0.0.1"}]]
 
 
