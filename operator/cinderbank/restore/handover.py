@@ -10,7 +10,7 @@ from cinderbank.runs.rules import UNUSABLE_VOLUME, delete_images, end_transfer
 from cinderbank.runs.state import Phase, RunOutcome
 from cinderbank.runs.steps import DeleteImage, Step
 from cinderbank.runs.transport.device import ATTACHED
-from cinderbank.runs.volume_properties import NOT_BACKED_UP, NOT_RESTORED
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, NOT_RESTORED, UNKNOWN
 from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
 
@@ -64,7 +64,8 @@ def restored_outcome(o: RestoreObserved, reason: str, message: str) -> RunOutcom
     """Return the outcome Completed, and add to its message what the volume lacks and the warnings about its backup."""
     lost, warnings = o.state.lost, "".join(f"; {each.message}" for each in o.warnings)
     recorded = () if o.state.placement is None else o.state.placement.warnings
-    message += "".join(f", but {each.message}" for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
+    omissions = [each for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED, UNKNOWN)]
+    message += "".join(f", but {each.message}" for each in omissions)
     message += "".join(f"; {each.message}" for each in recorded if each.reason in (DELTA_NOT_USED, SNAPSHOT_NOT_USED))
     source_id = o.state.delta_from
     if o.state.delta_uses_snapshot:

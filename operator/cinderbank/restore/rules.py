@@ -168,7 +168,7 @@ from cinderbank.runs.steps import (
 )
 from cinderbank.runs.transport.device import wait_for_pv_deletion
 from cinderbank.runs.transport.interface import chosen_transport, clean_up_abandoned
-from cinderbank.runs.volume_properties import NOT_BACKED_UP, describe_omissions
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, UNKNOWN, describe_omissions
 
 
 def next_step(o: RestoreObserved) -> Step:
@@ -466,7 +466,7 @@ def _backup_warnings(found: BackupDescription, gib: int) -> Iterator[RunWarning]
         yield RunWarning(NOT_BACKED_UP, message)
     if UNDESCRIBED_TAG in found.tags:
         message = "metadata, image properties, and the labels and annotations of a PVC are not restored"
-        yield RunWarning(NOT_BACKED_UP, f"{message}, because the VolumeRestore of the standby's last update is gone")
+        yield RunWarning(UNKNOWN, f"{message}, because the VolumeRestore of the standby's last update is gone")
 
 
 def choose_next_transport(o: RestoreObserved) -> Step | None:

@@ -12,6 +12,8 @@ LEFT_OUT_TAG = "cinderbank.io/properties-left-out"
 NOT_BACKED_UP, NOT_RESTORED = "PropertiesNotBackedUp", "PropertiesNotRestored"
 REFUSED = "PropertiesRefused"
 """The part of `NOT_RESTORED` that was not left out on purpose."""
+UNKNOWN = "PropertiesUnknown"
+"""The backup has them, but a standby's volume was taken without the bank, and nothing else records them."""
 
 MAX_VALUE_CHARACTERS = 4096
 """The longest value that bank format 1 allows. Cinder and Glance store image properties of 64 KiB."""

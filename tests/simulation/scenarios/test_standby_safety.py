@@ -31,6 +31,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 prepare = SimulatedShop
 RESTORE = "restore", "--all-pvcs", "--site=site-a", "--yes", "--wait", "--timeout=20m"
+RESTORES = STANDBY.partition("/volumestandbys/")[0] + "/volumerestores"
 UNVERIFIED = "--set=allowUnverified=true"
 
 
@@ -78,6 +79,20 @@ def test_a_run_that_the_bank_has_lost_survives_a_failover(shop):
 
     for lost, has_noticed in ((2, True), (1, True), (1, False)):
         in_fork(partial(check, lost, has_noticed))
+
+
+def test_a_takeover_that_lacks_the_properties_gives_the_data_and_exits_with_1(shop):
+    site = _ready(shop)
+    site.lose_the_bank()
+    for update in list(site.kube.stored(RESTORES)):
+        site.kube.remove(f"{RESTORES}/{update['metadata']['name']}")
+    taken = site.volumes()
+    sources = [each.source_volume_id for each in site.standby.status.volumes]
+    take_over = "restore", *sources, "--site=site-a", AS_IS, "--yes", "--wait"
+    in_fork(partial(site.runs, *take_over, "--allow-incomplete"))
+    said = _said(site, *take_over, code=1)
+    assert "PropertiesUnknown" in said and all(f"volume {each.id} is restored" in said for each in taken)
+    assert [site.cloud.volumes[each.id].content for each in taken] == _data("second")
 
 
 @pytest.mark.sweep

@@ -6,7 +6,7 @@ from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.client.advice import ObjectProblem, explain_reason, has_succeeded
 from cinderbank.client.cluster import title
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.runs.volume_properties import NOT_BACKED_UP, REFUSED, describe_omissions
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, REFUSED, UNKNOWN, describe_omissions
 
 
 def lost_properties(runs: Iterable[Raw], *, is_accepted: bool) -> dict[str, ObjectProblem]:
@@ -31,6 +31,7 @@ def _loss_of_backup(raw: Raw) -> ObjectProblem | None:
 def _loss_of_restore(raw: Raw) -> ObjectProblem | None:
     status = VolumeRestore(raw).status
     for warning in status.placement.warnings if status.placement else ():
-        if warning.reason == REFUSED:
-            return explain_reason(REFUSED, f"volume {status.created_volume_id} is restored, but {warning.message}")
+        if warning.reason in (REFUSED, UNKNOWN):
+            message = f"volume {status.created_volume_id} is restored, but {warning.message}"
+            return explain_reason(warning.reason, message)
     return None
