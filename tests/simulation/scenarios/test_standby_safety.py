@@ -89,7 +89,7 @@ def test_a_takeover_that_lacks_the_properties_gives_the_data_and_exits_with_1(sh
     taken = site.volumes()
     sources = [each.source_volume_id for each in site.standby.status.volumes]
     take_over = "restore", *sources, "--site=site-a", AS_IS, "--yes", "--wait"
-    in_fork(partial(site.runs, *take_over, "--allow-incomplete"))
+    in_fork(partial(_said, site, *take_over, "--allow-incomplete"))
     said = _said(site, *take_over, code=1)
     assert "PropertiesUnknown" in said and all(f"volume {each.id} is restored" in said for each in taken)
     assert [site.cloud.volumes[each.id].content for each in taken] == _data("second")
