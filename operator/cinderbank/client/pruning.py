@@ -38,8 +38,8 @@ def retention_verdicts(
     usable = [each for each in backups if _state_of(each, now) is PolicyBackupState.GOOD]
     scheduled = [each for each in usable if not _is_unscheduled(each)]
     needed = dict.fromkeys(_in_recent_runs_of_cli(usable, now), RetentionReason.RECENT)
-    needed |= dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
-    needed |= dict.fromkeys(_in_newest_complete_runs(scheduled), RetentionReason.WHOLE_SET)
+    for history in (usable, scheduled, *_histories_of_makers(usable), *_histories_of_makers(scheduled)):
+        needed |= dict.fromkeys(_in_newest_complete_runs(history), RetentionReason.WHOLE_SET)
     if may_be_stale:
         needed |= dict.fromkeys(_in_runs_with_unlisted_members(usable, now), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
@@ -90,6 +90,20 @@ def _in_last_sets_with_root_disk(usable: Sequence[Backup]) -> set[str]:
     for each in last.values():
         needed.update(member.backup_id for member in each.members)
     return needed
+
+
+def _histories_of_makers(usable: Sequence[Backup]) -> list[list[Backup]]:
+    """Return the backups of each policy, and those of manual groups. A newer backup that another maker took is not
+    known to be consistent with the rest of a group, so it must not replace the group's last complete run."""
+    by_policy: dict[str, list[Backup]] = defaultdict(list)
+    in_manual_groups: list[Backup] = []
+    for each in usable:
+        if each.run.policy:
+            by_policy[each.run.policy].append(each)
+        elif each.run.group:
+            # Each manual set may have a new name, so any complete one replaces an earlier one, as in a restore.
+            in_manual_groups.append(each)
+    return [*by_policy.values(), in_manual_groups]
 
 
 def _in_newest_complete_runs(usable: Sequence[Backup]) -> set[str]:
