@@ -5,10 +5,12 @@ opened without following symbolic links. The result gets its final name only whe
 import os
 import secrets
 import shutil
+import stat
 import tarfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Literal
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.file_restore.archive import (
@@ -18,6 +20,7 @@ from cinderbank.file_restore.archive import (
     modified_ns,
     parse_xattrs,
     split_safe_path,
+    xattr_field,
 )
 
 HOLE_BYTES = 4096
@@ -119,6 +122,33 @@ def write_tree(path: Path, members: Iterable[TarMember], on_skipped: Callable[[b
                 _apply_metadata(folder, info)
 
 
+def dropped_permissions(info: tarfile.TarInfo) -> list[str]:
+    """Name the permissions of a member that `write_tree` leaves out, except that of `is_setgid_directory`."""
+    dropped = []
+    if info.isreg() and info.mode & stat.S_ISUID:
+        dropped.append("setuid bit")
+    if info.isreg() and info.mode & stat.S_ISGID:
+        dropped.append("setgid bit")
+    if b"security.capability" in parse_xattrs(info):
+        dropped.append("capabilities")
+    if _has_acl(info, "access") or _has_acl(info, "default"):
+        dropped.append("ACL")
+    return dropped
+
+
+def is_setgid_directory(info: tarfile.TarInfo) -> bool:
+    return info.isdir() and bool(info.mode & stat.S_ISGID)
+
+
+def _has_acl(info: tarfile.TarInfo, kind: Literal["access", "default"]) -> bool:
+    """A member has an ACL as the text of GNU tar, or as the extended attribute in which Linux stores it."""
+    as_text = info.pax_headers.get(f"SCHILY.acl.{kind}", "")
+    as_attribute = xattr_field(f"system.posix_acl_{kind}".encode())
+    # An access ACL without a mask only repeats the mode. GNU tar writes one for a directory with a default ACL.
+    says_more_than_mode = "mask:" in as_text if kind == "access" else bool(as_text)
+    return says_more_than_mode or as_attribute in info.pax_headers
+
+
 @contextmanager
 def _closing_fd(descriptor: int) -> Iterator[int]:
     try:
@@ -183,8 +213,12 @@ def _apply_metadata(descriptor: int, info: tarfile.TarInfo) -> None:
             with suppress(OSError):  # the target file system may not support extended attributes
                 os.setxattr(descriptor, name, value)
     _set_owner_and_time(descriptor, info)
+    mode = info.mode & 0o1777
+    if _has_acl(info, "access"):
+        # These bits are the mask of the ACL. Without the ACL, they would give the group what only named users had.
+        mode &= ~stat.S_IRWXG
     with suppress(PermissionError):  # FAT has no modes
-        os.fchmod(descriptor, info.mode & 0o1777)
+        os.fchmod(descriptor, mode)
 
 
 def _set_owner_and_time(

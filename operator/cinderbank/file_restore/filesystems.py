@@ -47,7 +47,7 @@ ENCRYPTED_TYPES = ("crypto_LUKS", "BitLocker")
 UNMOUNTABLE_TYPES = ("", "swap", "LVM2_member", "linux_raid_member", "zfs_member", "ceph_bluestore", *ENCRYPTED_TYPES)
 """The types that blkid reports for devices that cannot be mounted."""
 RESTORE_ADVICE = "Restore the volume, and open it in a server"
-_XATTR_NAME = re.compile(rb"^\s*attrname: (user\..*)$", re.MULTILINE)
+_XATTR_NAME = re.compile(rb"^\s*attrname: (user\..*|system\.posix_acl_access|security\.capability)$", re.MULTILINE)
 _STAT_FIELD = re.compile(rb"^\s*st_(\w+): (-?\d+)$", re.MULTILINE)
 
 
@@ -335,7 +335,8 @@ class GuestVolume:
             yield TarMember(info, self._stream_file(path, file.size_bytes))
 
     def _read_xattrs(self, path: bytes) -> dict[str, str]:
-        """Return a file's `user.` attributes as pax headers. Values are read singly, as `lgetxattrs` escapes them."""
+        """Return a file's `user.` attributes, ACL and capabilities as pax headers. Values are read singly, as
+        `lgetxattrs` escapes them."""
         found = {}
         with suppress(CommandFailed):  # FAT has none
             for name in _XATTR_NAME.findall(self._fish.ask("lgetxattrs", path)):

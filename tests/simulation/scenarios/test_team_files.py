@@ -191,6 +191,33 @@ def test_a_fifo_that_is_left_out_fails_the_command_until_it_is_accepted(site):
         assert "docs/pipe" in done.text and (target / "docs/copy").read_text() == "today"
 
 
+def _with_mode(site, path, mode):
+    mount_files = site._mount
+
+    def mount_with_mode(mount, pod):
+        options = mount_files(mount, pod)
+        (mount / path).chmod(mode)
+        return options
+
+    site._mount = mount_with_mode
+
+
+def test_a_setuid_bit_that_is_left_out_fails_the_command_until_it_is_accepted(site):
+    _with_mode(site, "docs/copy", 0o4755)
+    for options, code in (("", 1), ("--allow-incomplete", 0)):
+        target = Path(tempfile.mkdtemp(dir=site.folder))
+        done = site.runs(f"files get --pvc data /docs --to {target} {options}", code)
+        assert "Saved without its setuid bit: docs/copy" in done.text
+        assert (target / "docs/copy").stat().st_mode & 0o7777 == 0o755
+    site.runs(f"files get --pvc data /docs --tar {site.folder}/docs.tar")
+
+
+def test_the_setgid_bit_that_fs_group_gives_to_directories_is_only_reported(site):
+    _with_mode(site, "docs", 0o2775)
+    done = site.runs(f"files get --pvc data /docs --to {site.folder}/found")
+    assert "The setgid bit of 1 directory was left out" in done.text
+
+
 def test_a_team_gets_yesterdays_file_and_directory_as_the_user_of_its_workload(site):
     target = site.folder / "found"
     done = site.runs(f"files get --pvc data /report /docs --as-of 2h --to {target}")

@@ -11,7 +11,7 @@ import pytest
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.file_restore.archive import TarMember, decode_name, escape_name, stream_tar, xattr_field
-from cinderbank.file_restore.extract import write_tree
+from cinderbank.file_restore.extract import dropped_permissions, write_tree
 
 
 def member(name, content=b"", kind=tarfile.REGTYPE, to="", mode=0o644):
@@ -60,6 +60,28 @@ def test_a_tree_comes_as_it_was(tmp_path):
     assert (top / "sparse").read_bytes() == SPARSE and (top / "sparse").stat().st_blocks <= 16
     assert (stat.S_IMODE(top.stat().st_mode), skipped) == (0o555, [b"top/fifo", b"top/fifo again"])
     assert os.listdir(tmp_path) == ["top"]
+
+
+MODE_AS_ACL = "user::rw-\ngroup::rw-\nother::---\n"
+NAMED_USER = "user::rw-\nuser:7:rw-\ngroup::---\nmask::rw-\nother::---\n"
+
+
+@pytest.mark.parametrize(
+    ("headers", "dropped", "mode"),
+    [
+        ({"SCHILY.acl.access": NAMED_USER}, ["ACL"], 0o600),
+        ({xattr_field(b"system.posix_acl_access"): "binary"}, ["ACL"], 0o600),
+        ({"SCHILY.acl.access": MODE_AS_ACL, "SCHILY.acl.default": MODE_AS_ACL}, ["ACL"], 0o660),
+        ({"SCHILY.acl.access": MODE_AS_ACL}, [], 0o660),
+        ({xattr_field(b"security.capability"): "binary"}, ["capabilities"], 0o660),
+    ],
+)
+def test_dropped_permissions_are_named_and_give_the_group_no_access(tmp_path, headers, dropped, mode):
+    file = member("top", mode=0o660)
+    file.info.pax_headers = headers
+    write_tree(tmp_path / "top", [file], pytest.fail)
+    assert dropped_permissions(file.info) == dropped
+    assert stat.S_IMODE((tmp_path / "top").stat().st_mode) == mode
 
 
 def test_gnu_tar_reads_the_archive_without_a_word(tmp_path):

@@ -16,12 +16,18 @@ from cinderbank.cli.files.options import SOURCE, SourceOptions, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.destination import Destination, is_stdout
 from cinderbank.errors import InvalidSpec, format_count
-from cinderbank.file_restore.archive import TarMember, escape_name, stream_tar
-from cinderbank.file_restore.extract import require_unused_path, target_exists_error, write_tree
+from cinderbank.file_restore.archive import TarMember, encode_name, escape_name, stream_tar
+from cinderbank.file_restore.extract import (
+    dropped_permissions,
+    is_setgid_directory,
+    require_unused_path,
+    target_exists_error,
+    write_tree,
+)
 from cinderbank.file_restore.filesystems import top_name
 from cinderbank.text.size_format import format_binary_size
 
-MAX_REPORTED_SKIPS = 20
+MAX_REPORTED_OMISSIONS = 20
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,7 +76,8 @@ def get(arguments: FilesGetOptions) -> int:
     """
     source, paths = source_and_paths(arguments)
     destination = _check_target(arguments, paths)
-    is_piped, skipped = is_stdout(arguments.tar or arguments.to), list[bytes]()
+    is_piped = is_stdout(arguments.tar or arguments.to)
+    omissions = _Omissions()
     with open_files(source, arguments) as (volume, backup_id, _), formats.ProgressBar() as bar:
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
         if duplicates := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
@@ -91,22 +98,28 @@ def get(arguments: FilesGetOptions) -> int:
                 require_unused_path(it)
             Path(arguments.to).mkdir(parents=True, exist_ok=True)
             for target, members in zip(saved, streams, strict=True):
-                write_tree(target, members, skipped.append)
+                write_tree(target, omissions.note_permissions(members), omissions.note_skipped)
     for path, file, _ in found:
         if file.target is not None:
             hint = f"for its content, fetch {escape_name(join(dirname(path), file.target))}"
             print(f"{escape_name(path)} is a symbolic link, and was saved as a link; {hint}", file=sys.stderr)
-    for name in skipped[:MAX_REPORTED_SKIPS]:
-        print(f"Skipped, because it is a device or FIFO: {escape_name(name)}", file=sys.stderr)
+    omissions.report()
     names, out = ([] if is_piped else [escape_name(bytes(it)) for it in saved], sys.stderr if is_piped else sys.stdout)
     if arguments.output == "json":
-        counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
+        counts = {
+            "files": tally.files,
+            "sizeBytes": tally.size_bytes,
+            "leftOut": omissions.skipped,
+            "permissionsLeftOut": omissions.without_permissions,
+        }
         print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
     else:
-        note = f", {len(skipped)} skipped" if skipped else ""
+        note = f", {omissions.skipped} skipped" if omissions.skipped else ""
         print(f"{', '.join(names) or 'stdout'}: {tally}{note}", file=out)
-    if skipped and not arguments.allow_incomplete:
-        formats.say("The other files are saved. --tar keeps devices and FIFOs, and --allow-incomplete leaves them out.")
+    if omissions.count and not arguments.allow_incomplete:
+        formats.say(
+            "Everything else is saved. --tar keeps what was left out, and --allow-incomplete accepts the result."
+        )
         return FAILED
     return OK
 
@@ -131,6 +144,48 @@ def _check_target(arguments: FilesGetOptions, paths: list[bytes]) -> Destination
     for name in set(map(basename, paths)) - {b"", b".", b".."}:
         require_unused_path(Path(arguments.to, os.fsdecode(name)))
     return None
+
+
+class _Omissions:
+    """What an extraction into a directory leaves out."""
+
+    def __init__(self) -> None:
+        self.skipped = 0
+        self.without_permissions = 0
+        self._setgid_directories = 0
+        self._lines: list[str] = []
+
+    @property
+    def count(self) -> int:
+        """Setgid directories do not count: fsGroup sets that bit on every directory of a volume, and sets it again
+        when a Pod mounts the volume. It gives nobody access to a saved file."""
+        return self.skipped + self.without_permissions
+
+    def note_skipped(self, name: bytes) -> None:
+        self.skipped += 1
+        self._note("Skipped, because it is a device or FIFO", name)
+
+    def note_permissions(self, members: Iterable[TarMember]) -> Iterator[TarMember]:
+        for member in members:
+            if is_setgid_directory(member.info):
+                self._setgid_directories += 1
+            if dropped := dropped_permissions(member.info):
+                self.without_permissions += 1
+                self._note(f"Saved without its {' and '.join(dropped)}", encode_name(member.info.name))
+            yield member
+
+    def _note(self, what: str, name: bytes) -> None:
+        if len(self._lines) < MAX_REPORTED_OMISSIONS:
+            self._lines.append(f"{what}: {escape_name(name)}")
+
+    def report(self) -> None:
+        for line in self._lines:
+            print(line, file=sys.stderr)
+        if self.count > len(self._lines):
+            print(f"and {self.count - len(self._lines)} more", file=sys.stderr)
+        if count := self._setgid_directories:
+            noun = "directory" if count == 1 else "directories"
+            print(f"The setgid bit of {count} {noun} was left out; --tar keeps it.", file=sys.stderr)
 
 
 class _Tally:
