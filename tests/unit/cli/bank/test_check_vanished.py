@@ -52,3 +52,14 @@ def test_a_bank_whose_backups_were_all_deleted_is_intact(bank, backup):
 def test_a_selected_site_needs_backups_but_a_selected_time_does_not(bank, backup):
     bank("check --site shell --until 2001-01-01")
     bank("check --site paris", 2)
+
+
+def test_a_site_of_a_shared_bank_that_has_left_no_object_must_be_named(bank, backup):
+    Path("bank.yaml").write_text("directory: backups\nsite: paris\n")
+    imported(bank, name="db")
+    for folder in ("backups", "seals", "second"):
+        shutil.rmtree(Path("backups/sites/shell", folder))
+    bank("check", 1)  # its chunks show the loss
+    shutil.rmtree("backups/sites/shell")
+    bank("check")
+    bank("check --site shell", 2)
