@@ -34,6 +34,7 @@ from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing_error, list_keys
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest
 from cinderbank.bank.format.records import BankHeader, BaseRef, SessionIntent
+from cinderbank.bank.history.losses import newest_missing_from
 from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.maintenance.references import DEAD_AFTER
@@ -516,6 +517,12 @@ class StoredBank:
             return self._find_chunks_in(store, key.session)
 
         return BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
+
+    def deleted_before_view(self, site: str | None) -> list[layout.CommitKey]:
+        """Return each volume's newest backup that a point-in-time view lacks. The present bank has no such backups."""
+        if not isinstance(self.store, PointInTimeStore):
+            return []
+        return newest_missing_from(self.store, site)
 
     def doubt_about(self, pvc: tuple[str, str], bank_id: str) -> str:
         if self.at is not None:

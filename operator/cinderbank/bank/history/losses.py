@@ -7,6 +7,7 @@ compare versions of equal size. Memory: 12 bytes for each stored chunk of one vo
 import math
 from array import array
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -29,7 +30,7 @@ from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.object_lock.key_versions import data_key_of
 from cinderbank.bank.object_lock.locks import index_parts
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, map_parallel
 from cinderbank.bank.store.versions import Version, has_same_bytes, oldest_version, versions_by_key, versions_of_key
 from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
@@ -117,6 +118,42 @@ def best_recovery_time(lives: Sequence[BackupHistory], before: datetime | None =
     )
 
 
+def newest_missing_from(view: PointInTimeStore, site: str | None) -> list[CommitKey]:
+    """Return each volume's newest backup until the time of the view, if the view lacks it. It was deleted or destroyed
+    earlier, so only an earlier view can have it. Unlike `BankHistory`, this reads no index and lists no chunks."""
+    by_volume: dict[tuple[str, str], list[CommitKey]] = defaultdict(list)
+    for name in [site] if site else state.list_sites(view.originals):
+        for key, _ in list_commit_records(view.originals, name):
+            if key is not None:
+                by_volume[key.site, key.volume_id].append(key)
+
+    def newest_if_missing(oldest_first: Sequence[CommitKey]) -> CommitKey | None:
+        for key in reversed(oldest_first):
+            if _is_shown(view, key):
+                return None
+            commit = _read_original_commit(view.originals, key)
+            # A backup that failed, or that was made after the time of the view, is not expected in it.
+            if commit is not None and commit[0] <= view.at:
+                return key
+        return None
+
+    return [key for key in map_parallel(newest_if_missing, by_volume.values()) if key is not None]
+
+
+def _is_shown(view: PointInTimeStore, key: CommitKey) -> bool:
+    with suppress(*redundancy.DAMAGE_ERRORS):
+        return state.read_live_commit(view, *key) is not None and state.has_manifest(view, key)
+    return False
+
+
+def _read_original_commit(originals: FirstVersionView, key: CommitKey) -> tuple[datetime, CommitRecord] | None:
+    """Return the time and the content of the original commit record; None if no copy is readable and OK."""
+    for version in filter(None, map(originals.version, redundancy.both_keys(layout.commit_record(*key)))):
+        if (commit := originals.commit_record_of(version)) is not None and commit.state == COMMIT_OK:
+            return originals.committed_at(version, commit), commit
+    return None
+
+
 def _to_datetime(seconds: float) -> datetime | None:
     return datetime.fromtimestamp(seconds, UTC) if math.isfinite(seconds) else None
 
@@ -187,7 +224,7 @@ class BankHistory:
             self._confirmed.clear()
             self._key_loss_by_attempt.clear()
             for key in of_volume:
-                if (found := self._read_commit(key)) is not None:
+                if (found := _read_original_commit(self._originals, key)) is not None:
                     yield self._trace_backup(key, *found)
 
     def left_out(self, lives: Iterable[BackupHistory], at: datetime | None) -> list[BackupHistory]:
@@ -199,21 +236,8 @@ class BankHistory:
         if at is None:
             return [backup for backup in newest if backup.whole_at]
         view = PointInTimeStore(self._store, at, at)
-
-        def is_shown(key: CommitKey) -> bool:
-            """Check the view itself, because a `BackupHistory` does not record a loss that was repaired."""
-            with suppress(*redundancy.DAMAGE_ERRORS):
-                return state.read_live_commit(view, *key) is not None and state.has_manifest(view, key)
-            return False
-
-        return [backup for backup in newest if not (backup.is_intact_at(at) and is_shown(backup.key))]
-
-    def _read_commit(self, key: CommitKey) -> tuple[datetime, CommitRecord] | None:
-        """Return the time and the content of the original commit record; None if no copy is readable and OK."""
-        for version in filter(None, map(self._originals.version, redundancy.both_keys(layout.commit_record(*key)))):
-            if (commit := self._originals.commit_record_of(version)) is not None and commit.state == COMMIT_OK:
-                return self._originals.committed_at(version, commit), commit
-        return None
+        # The view itself is asked too, because a `BackupHistory` does not record a loss that was repaired.
+        return [backup for backup in newest if not (backup.is_intact_at(at) and _is_shown(view, backup.key))]
 
     def _trace_backup(self, key: CommitKey, committed_at: datetime, commit: CommitRecord) -> BackupHistory:
         history, manifest = partial(BackupHistory, key, committed_at, commit.locked_until), layout.manifest(*key)

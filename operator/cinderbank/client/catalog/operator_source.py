@@ -11,7 +11,7 @@ from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty
 from cinderbank.bank.catalog.backup import KEY_REASONS, Backup, VolumeKey
 from cinderbank.bank.catalog.selector import NEWER_SKIPPED
-from cinderbank.client.advice import is_ready
+from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.source import (
     Lookup,
@@ -83,8 +83,10 @@ class OperatorSource:
         bank, outdated, _ = self.synced
         return [*from_cluster.catalog_warnings(bank, newest_only=self.needs_only_newest), *outdated]
 
-    def sync_failures(self) -> list[RunWarning]:
-        return [] if self.is_without_bank else list(self.synced.warnings)
+    def list_problem(self) -> ObjectProblem | None:
+        if self.is_without_bank or not self.synced.warnings:
+            return None
+        return explain_reason("CatalogNotSynced", "; ".join(each.message for each in self.synced.warnings))
 
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         return {label: _to_lookup(each) for label, each in self.check(specs).items()}

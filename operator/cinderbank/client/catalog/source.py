@@ -10,7 +10,7 @@ from typing import Protocol
 from cinderbank.api.volume_restore import RestoreSelector
 from cinderbank.bank.catalog.backup import Backup, VolumeKey
 from cinderbank.bank.catalog.selector import NEWER_SKIPPED, group_by_volume, has_tags, is_in_time, skip_warnings
-from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import Raw
@@ -53,8 +53,9 @@ class BackupSource(Protocol):
     def gaps(self) -> list[RunWarning]:
         """Return warnings if the lists above may lack backups."""
 
-    def sync_failures(self) -> list[RunWarning]:
-        """Return why the list of volumes may be outdated: the command has requested a sync of it, and got none."""
+    def list_problem(self) -> ObjectProblem | None:
+        """Return why a restore of all volumes may miss some: a requested sync of the catalog has failed, or their
+        backups were deleted before the time of a point-in-time view."""
 
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         """Return the history of the volume that each spec selects, from the present state of the bank."""
@@ -69,10 +70,10 @@ class BackupSource(Protocol):
 
 def outdated_list_problems(source: BackupSource, label: str, *, is_accepted: bool) -> dict[str, ObjectProblem]:
     """Return the problem of a command that means all volumes, and may not know the newest. It restores the others."""
-    causes = [each.message for each in source.sync_failures()]
-    if is_accepted or not causes:
+    if is_accepted:
         return {}
-    return {label: explain_reason("CatalogNotSynced", "; ".join(causes))}
+    problem = source.list_problem()
+    return {label: problem} if problem else {}
 
 
 def selector_of(spec: Raw) -> BackupSelector | None:
