@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 73ccbef01b7d034e
+    cinderbank.io/schema-hash: 5160cbee439d6152
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1148,6 +1148,14 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  incompleteSites:
+                    description: For internal use. With spec.at, the sites at which the newest backup
+                      of a volume was deleted before that time.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 64
+                    maxItems: 256
                   reason:
                     description: Why the last sync failed; unset if it succeeded.
                     type: string

@@ -15,6 +15,7 @@ SYNC_ANNOTATION = "cinderbank.io/sync-request"
 reconciled at once."""
 
 MAX_IMAGE_CHARACTERS = 1024
+MAX_INCOMPLETE_SITES = 256
 
 
 class CatalogStatus(ApiModel):
@@ -43,6 +44,10 @@ class CatalogStatus(ApiModel):
     another key. Their condition Ready says why."""
     names_taken: Count = 0
     """Number of backups without a RecoveryPoint because another object already has its name."""
+    incomplete_sites: (
+        Annotated[list[Annotated[str, Field(max_length=64)]], Field(max_length=MAX_INCOMPLETE_SITES)] | None
+    ) = None
+    """For internal use. With spec.at, the sites at which the newest backup of a volume was deleted before that time."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last sync failed; unset if it succeeded."""
     message: Annotated[str, Field(max_length=1024)] | None = None

@@ -54,7 +54,7 @@ class FilesGetOptions(SourceOptions):
     Option(
         "--allow-incomplete",
         action="store_true",
-        help="accept that --to leaves out devices and FIFOs, instead of exiting with 1",
+        help="accept that --to leaves out devices, FIFOs, ACLs and setuid bits, instead of exiting with 1",
     ),
     OUTPUT,
 )

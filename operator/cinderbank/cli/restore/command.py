@@ -35,8 +35,9 @@ SERVER_OPTIONS = (
     Option(
         "--allow-incomplete",
         action="store_true",
-        help="accept a catalog that could not be synced, hidden backups, properties that the cloud refuses, and a"
-        " created server that lacks some of its settings; with --server, also use the newest set, even if volumes are missing",
+        help="accept a catalog that could not be synced, backups that are hidden or were deleted before --bucket-time, missing"
+        " properties, and a created server that lacks some of its settings; with --server, also use the newest set, even if"
+        " volumes are missing",
     ),
     Option("--create-server", action="store_true", help="with --server: also create the server"),
     [

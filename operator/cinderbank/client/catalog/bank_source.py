@@ -10,9 +10,15 @@ from cinderbank import lineage
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.backup import Backup, VolumeKey
 from cinderbank.bank.store.interface import OutOfTime
-from cinderbank.client.advice import ObjectProblem, explain_for_restore, explain_reason
+from cinderbank.client.advice import ObjectProblem, explain_for_restore
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.catalog.source import BackupSource, Lookup, excluded_warnings, selector_of
+from cinderbank.client.catalog.source import (
+    BackupSource,
+    Lookup,
+    deleted_before_view_problem,
+    excluded_warnings,
+    selector_of,
+)
 from cinderbank.client.dry_runs import RestoreCheck, run_of_named_backup
 from cinderbank.errors import Permanent, format_names
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure
@@ -62,11 +68,7 @@ class BankSource:
             return None
         # An attacker can delete a backup exactly as its owner does, so only the user knows whether it is still needed.
         names = format_names([f"{key.backup_id} of volume {key.volume_id}" for key in deleted])
-        message = (
-            f"these backups were the newest of their volumes, but were deleted or destroyed before --bucket-time: {names}."
-            " `cinderbank bank history` shows the time at which each can be restored"
-        )
-        return explain_reason("DeletedBeforeBucketTime", message)
+        return deleted_before_view_problem(f"the backups {names}")
 
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         return {label: self._look_up(spec) for label, spec in specs.items()}

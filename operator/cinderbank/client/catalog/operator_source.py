@@ -15,6 +15,7 @@ from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.source import (
     Lookup,
+    deleted_before_view_problem,
     excluded_warnings,
     is_reported_as_skipped,
     lost_warnings,
@@ -24,7 +25,7 @@ from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.dry_runs import Checker, RestoreCheck
 from cinderbank.client.standby import only_other_site
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.backup_records import backup_of
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -84,9 +85,14 @@ class OperatorSource:
         return [*from_cluster.catalog_warnings(bank, newest_only=self.needs_only_newest), *outdated]
 
     def list_problem(self) -> ObjectProblem | None:
-        if self.is_without_bank or not self.synced.warnings:
+        if self.is_without_bank:
             return None
-        return explain_reason("CatalogNotSynced", "; ".join(each.message for each in self.synced.warnings))
+        if self.synced.warnings:
+            return explain_reason("CatalogNotSynced", "; ".join(each.message for each in self.synced.warnings))
+        catalog = or_empty(BackupBank(self.synced.bank).status.catalog, CatalogStatus)
+        if sites := [each for each in catalog.incomplete_sites or () if self.wanted.site in (None, each)]:
+            return deleted_before_view_problem(f"some backups of site {format_names(sites)}")
+        return None
 
     def look_up(self, specs: Mapping[str, Raw]) -> dict[str, Lookup]:
         return {label: _to_lookup(each) for label, each in self.check(specs).items()}

@@ -10,7 +10,7 @@ from typing import Protocol
 from cinderbank.api.volume_restore import RestoreSelector
 from cinderbank.bank.catalog.backup import Backup, VolumeKey
 from cinderbank.bank.catalog.selector import NEWER_SKIPPED, group_by_volume, has_tags, is_in_time, skip_warnings
-from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import Raw
@@ -74,6 +74,14 @@ def outdated_list_problems(source: BackupSource, label: str, *, is_accepted: boo
         return {}
     problem = source.list_problem()
     return {label: problem} if problem else {}
+
+
+def deleted_before_view_problem(backups: str) -> ObjectProblem:
+    message = (
+        f"{backups} were the newest of their volumes, but were deleted or destroyed before --bucket-time."
+        " `cinderbank bank history` shows the time at which each can be restored"
+    )
+    return explain_reason("DeletedBeforeBucketTime", message)
 
 
 def selector_of(spec: Raw) -> BackupSelector | None:

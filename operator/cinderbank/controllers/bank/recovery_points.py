@@ -10,7 +10,7 @@ from itertools import chain, islice
 from typing import Any
 
 from cinderbank.api.backup_bank import MAX_CATALOG_ENTRIES, BackupBankSpec
-from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, CountsStatus
+from cinderbank.api.bank_status import MAX_INCOMPLETE_SITES, BackupBankStatus, CatalogStatus, CountsStatus
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,
@@ -24,6 +24,7 @@ from cinderbank.api.recovery_point import (
     point_status,
     sanitize_tags,
 )
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.bank.divergence import DivergenceFinder
 from cinderbank.controllers.context.clients import Context
@@ -132,6 +133,8 @@ class CatalogSync:
             if self._recount and not found.pending and not are_counts_current:
                 # Users read the time of the sync as the age of the counts, so it is not complete without them.
                 status = self._recount(key, spec, status)
+            if not found.pending and spec.at is not None:
+                changes["incomplete_sites"] = _incomplete_sites(stored, before, generation)
             # An incomplete catalog may lack the volume of a failback, and a point-in-time view shows only the past.
             if not found.pending and spec.at is None:
                 divergence = None
@@ -168,6 +171,14 @@ class CatalogSync:
         if before is None or before.reason != after.reason:
             log.warning("the sync of RecoveryPoints failed: %s", after.message)
             self._context.events.say(raw, after.reason, after.message or "", warning=True)
+
+
+def _incomplete_sites(view: StoredBank, before: CatalogStatus, generation: int) -> list[str]:
+    """Return the sites of which a point-in-time view lacks the newest backup of a volume."""
+    is_known = before.observed_generation == generation and before.reason is None
+    if is_known and before.incomplete_sites is not None:
+        return before.incomplete_sites  # the past does not change, and the search reads a backup of each volume
+    return sorted({key.site for key in view.deleted_before_view(None)})[:MAX_INCOMPLETE_SITES]
 
 
 def _confirms_counts(
