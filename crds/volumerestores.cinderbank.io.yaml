@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c3986f056b11d1a6
+    cinderbank.io/schema-hash: 048972ced8c1fea3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1673,7 +1673,7 @@ spec:
                     maxLength: 1024
                   volumeTypeWhy:
                     description: Why this volume type was chosen. The value is Requested (set in spec.target),
-                      Mapped (by spec.mappings), SameName (as for the backed-up volume), Claim (required
+                      Mapped (by spec.mappings), SameName (as for the backed-up volume), `Claim` (required
                       by the PVC) or Default (chosen by the cloud).
                     type: string
                     enum:

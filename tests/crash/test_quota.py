@@ -139,7 +139,7 @@ class ProjectWithQuota(NamespaceWithBackup):
             self.context.sets.see(key, raw)
         if condition(raw, "Stalled").get("status") == "True":
             self.stalled.add(key)
-        if raw["status"].get("temporaries") and key not in self.begun:
+        if raw.get("status", {}).get("temporaries") and key not in self.begun:
             self.begun.append(key)
         return True
 

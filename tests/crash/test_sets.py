@@ -140,7 +140,7 @@ class OperatorWithHooks(NamespaceWithBackup):
                 self.clock.advance(0.5 if self.clock.now() < late_at else late_poll_seconds)
                 continue
             self._reconcile(key)
-            if not self.raw(key) or self.raw(key)["status"]["phase"] in ("Completed", "Failed"):
+            if not self.raw(key) or self.raw(key).get("status", {}).get("phase") in ("Completed", "Failed"):
                 working.discard(key)
         return self
 
@@ -155,7 +155,8 @@ class OperatorWithHooks(NamespaceWithBackup):
             self.clock.advance(self.down_seconds)
             self.restart()
         if (raw := self.raw(key)) and is_in_set(raw):
-            assert raw["status"].get("lastError", {}).get("reason") != "InternalError", raw["status"]["lastError"]
+            error = raw.get("status", {}).get("lastError", {})
+            assert error.get("reason") != "InternalError", error
             self.watch.append((self.clock.now() + timedelta(seconds=self.watch_lag()), raw))
 
     def reasons(self, kind: str) -> list[str]:

@@ -236,7 +236,7 @@ class PlacementStatus(ApiModel):
     """Requested volume type."""
     volume_type_why: PlacementReasonName
     """Why this volume type was chosen. The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName
-    (as for the backed-up volume), Claim (required by the PVC) or Default (chosen by the cloud)."""
+    (as for the backed-up volume), `Claim` (required by the PVC) or Default (chosen by the cloud)."""
     availability_zone: ShortText | None = None
     """Requested availability zone."""
     availability_zone_why: PlacementReasonName

@@ -86,8 +86,8 @@ def _source_of(raw: Raw, facts: VolumeFacts | None, namespace: str) -> _Source |
     if spec.backup_id or spec.source.snapshot_id or spec.source.root_disk_of:
         return None
     source = _Source(credentials=dict(raw_json(spec.cloud_credentials_ref)), facts=facts)
-    if claim := spec.source.persistent_volume_claim:
-        return replace(source, pvc=claim.name, subject=f"PVC {claim.name}")
+    if named := spec.source.persistent_volume_claim:
+        return replace(source, pvc=named.name, subject=f"PVC {named.name}")
     if facts:
         pvc_namespace, pvc = lineage.source_pvc({}, facts.metadata) or ("", "")
         own_pvc = pvc if pvc_namespace == namespace else ""
@@ -168,8 +168,8 @@ class _Namespace:
 
     def _volume_id_of(self, pvc: str) -> str:
         """Return the ID of the PVC's volume; empty unless the user may read its PersistentVolume."""
-        claim = self._pvcs.get(pvc) if pvc and self._pvcs else None
-        if name := claim and value_at(claim.raw, "spec.volumeName"):
+        found = self._pvcs.get(pvc) if pvc and self._pvcs else None
+        if name := found and value_at(found.raw, "spec.volumeName"):
             with suppress(Forbidden):
                 return value_at(self._cluster.api.get(persistent_volume_path(name)), "spec.csi.volumeHandle") or ""
         return ""

@@ -36,7 +36,7 @@ from cinderbank.cli.progress import ProgressDisplay
         ),
         ("bank key ", "add generate list remove"),
         ("bank list --bu", "--bucket-time"),
-        ("backup --a", "--all-volumes"),
+        ("backup --all-", "--all-volumes"),
         ("rollback --to", "--to-pvc"),
         ("restore db --as", "--as-of"),
         ("get -o ", "json table wide"),
