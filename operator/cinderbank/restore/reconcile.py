@@ -96,6 +96,8 @@ def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved
         return seen
     if state.is_final:
         return _observe_ended(seen, context)
+    if request.dry_run and state.plan is not None and not state.intents:
+        return seen  # it has its plan, and has created nothing that it would have to clean up
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if state.rollback is not None and state.outcome is None:
@@ -378,7 +380,9 @@ def _can_status_wait(step: Step, before: RestoreState) -> bool:
     if before.standby is not None:
         return False  # its VolumeStandby follows the status
     if isinstance(step, PinBackup):
-        return step.standby is None  # the intent of the pin follows, and a plan that is lost is made again
+        return step.standby is None  # a plan that is lost is made again, and nothing depends on it before the pin
+    if isinstance(step, Conclude):
+        return step.outcome.reason == "DryRun"  # it follows from the plan, and the next step makes it final
     if type(step) in (PinReader, CreateImage, CreateVolume, CreatePersistentVolume):
         return True  # the intent is stored, and leads to the result
     if type(step) is ProveImage:

@@ -70,7 +70,14 @@ from cinderbank.restore.encryption import (
 from cinderbank.restore.handover import delete_overdue_image, keeps_volume, restored_outcome
 from cinderbank.restore.image_properties import next_step_for_properties
 from cinderbank.restore.new_volume import build_volume_request
-from cinderbank.restore.placement import PlacementOptions, choose_placement, damage_warnings, make_plan, size_warnings
+from cinderbank.restore.placement import (
+    PlacementOptions,
+    choose_placement,
+    damage_warnings,
+    dry_run_summary,
+    make_plan,
+    size_warnings,
+)
 from cinderbank.restore.pvc.binding import (
     clean_up_pvc,
     next_step_for_pvc,
@@ -111,7 +118,6 @@ from cinderbank.restore.steps import (
     Resolve,
     RestoreObserved,
     UnpinReader,
-    dry_run_outcome,
     target_gib,
 )
 from cinderbank.restore.transport.glance import (
@@ -495,9 +501,14 @@ def _format_source(o: RestoreObserved) -> str:
 
 
 def conclude_dry_run(o: RestoreObserved) -> Step | None:
-    """Keep a dry run from the later rules, whatever its status contains. PinBackup has ended it, unless an earlier
-    release or a user has written that status."""
-    return Conclude(dry_run_outcome(o.state, o.now)) if o.request.dry_run else None
+    """Return the step that completes a dry run, so that it never reaches later rules, whatever its status contains."""
+    if not o.request.dry_run:
+        return None
+    use = o.state.standby
+    message = dry_run_summary(required(o.state.plan)) + (
+        f"; it would take the volume of VolumeStandby {use.name}" if use else ""
+    )
+    return Conclude(RunOutcome(Phase.COMPLETED, "DryRun", message, o.now))
 
 
 def ensure_pinned(o: RestoreObserved) -> Step | None:

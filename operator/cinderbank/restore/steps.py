@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from enum import StrEnum
 from functools import partial
 from typing import Any, cast
@@ -32,14 +31,7 @@ from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.restore.placement import (
-    DryRunPlan,
-    PlacementOptions,
-    PlacementRequest,
-    PreflightFacts,
-    VolumePlacement,
-    dry_run_summary,
-)
+from cinderbank.restore.placement import DryRunPlan, PlacementOptions, PlacementRequest, PreflightFacts, VolumePlacement
 from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, RollbackState, UndoSource
 from cinderbank.restore.standby_state import StandbyMode, StandbyOffer, Standbys, StandbyStage, StandbyUseState
 from cinderbank.runs import intents
@@ -55,8 +47,8 @@ from cinderbank.runs.pvc.interface import (
     VolumeMode,
 )
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
-from cinderbank.runs.state import Phase, Request, RunObserved, RunOutcome, RunState, TransportChoice, required
-from cinderbank.runs.steps import Effect, Finish, ReconcileContext, Step, handle_refused_format
+from cinderbank.runs.state import Phase, Request, RunObserved, RunState, TransportChoice, required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
 
 
 class OnDelete(StrEnum):
@@ -339,8 +331,7 @@ class Resolve(Step):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PinBackup(Step):
-    """Record the backup, transport, placement and PVC, so that later changes do not affect them. A dry run also
-    records its plan, and ends."""
+    """Record the backup, transport, placement, PVC and dry-run plan, so that later changes do not affect them."""
 
     found: BackupDescription
     choice: TransportChoice
@@ -367,7 +358,7 @@ class PinBackup(Step):
         )
         for warning in (*resolved.warnings, *self.placement.warnings):
             context.records.event(warning.reason, warning.message, warning=True)
-        pinned = replace(
+        return replace(
             with_choice(state, self.choice),
             backup_id=found.backup_id,
             site=found.site,
@@ -387,19 +378,6 @@ class PinBackup(Step):
             delta_uses_snapshot=self.delta_uses_snapshot or None,
             required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
-        if self.plan is None:
-            return pinned
-        # A dry run has created nothing, so it needs no clean-up.
-        outcome = replace(dry_run_outcome(pinned, o.now), final=True)
-        return Finish(outcome).perform(o, context, pinned)
-
-
-def dry_run_outcome(state: RestoreState, now: datetime) -> RunOutcome:
-    """Return the outcome of a dry run that has its plan."""
-    message = dry_run_summary(required(state.plan))
-    if state.standby:
-        message += f"; it would take the volume of VolumeStandby {state.standby.name}"
-    return RunOutcome(Phase.COMPLETED, "DryRun", message, now)
 
 
 @dataclass(frozen=True, slots=True)

@@ -327,8 +327,8 @@ def _may_carry_over[L: RunObserved](kind: RunKind[L], initial: L, state: RunStat
     before = initial.state
     if initial.identity.deleting or before.is_final:
         return False  # the next reconciliation may write nothing
-    if state.outcome != before.outcome:
-        return False  # a clean-up deletes only after the outcome is stored
+    if state.outcome != before.outcome and state.intents:
+        return False  # a clean-up deletes what the intents name only after the outcome is stored
     if before.failures:
         return False  # users and the members of its set must see that it has recovered, or has left the queue
     return kind.can_status_wait(step, before)

@@ -133,8 +133,8 @@ def _phases_written_by_restore(site, **spec):
     return phases
 
 
-def test_a_dry_run_writes_its_status_once(site):
-    assert _phases_written_by_restore(site, dryRun=True) == ["Completed"]
+def test_a_dry_run_writes_only_its_plan_and_its_end(site):
+    assert _phases_written_by_restore(site, dryRun=True) == ["Pending", "Completed"]
     assert site.reason(RESTORE, "team", "back") == "DryRun"
     assert site.get(RESTORE, "team", "back")["status"]["plan"]["sizeGiB"]
 

@@ -473,7 +473,8 @@ def test_without_the_bank_its_updates_and_spare_quota_the_pvcs_still_get_one_run
         site.kube.remove(object_path(raw["kind"], "team", raw["metadata"]["name"]))
     site.run(MINUTE)
     assert "ClaimCreatorUnknown" in site.runs("restore", "--all-pvcs", AS_IS, "--dry-run", code=1).text
-    assert site.fail_over(AS_IS, "--set=target.persistentVolumeClaim.mode=Reserve") == _data("second")
+    reserve = "--set=target.persistentVolumeClaim.mode=Reserve"
+    assert site.fail_over(AS_IS, reserve, "--allow-incomplete") == _data("second")
     assert site.plane.volume_of("data-db-0")["spec"]["csi"]["fsType"] == "xfs"
 
 

@@ -214,7 +214,7 @@ def test_a_setuid_bit_that_is_left_out_fails_the_command_until_it_is_accepted(si
 
 def test_the_setgid_bit_that_fs_group_gives_to_directories_is_only_reported(site):
     _with_mode(site, "docs", 0o2775)
-    done = site.runs(f"files get --pvc data /docs --to {site.folder}/found")
+    done = site.runs(f"files get --pvc data /docs --to {site.folder}/with-setgid")
     assert "The setgid bit of 1 directory was left out" in done.text
 
 
