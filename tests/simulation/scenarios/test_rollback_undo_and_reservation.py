@@ -42,6 +42,26 @@ def _kill_at_every_request(shop, words, check):
             return
 
 
+def test_a_rollback_whose_member_is_deleted_early_fails_within_a_day_and_keeps_nothing(shop):
+    def state():
+        return set(shop.site.cloud.volumes), [shop.team.reclaim_policy(each) for each in shop.disks]
+
+    def delete_first_member(key):
+        if key.kind == "VolumeRestore" and not key.name.startswith("plan-"):
+            shop.site.on_reconciliation = lambda key: None
+            shop.kube.remove(object_path(key.kind, "team", key.name))
+
+    before = state()
+    shop.site.on_reconciliation = delete_first_member
+    assert shop.site.command(*REPLACE.split()).code
+    shop.site.run(21 * HOUR, may_doze=True)
+    assert shop.phases() != ["Failed"]
+    shop.site.run(2 * HOUR, may_doze=True)
+    [survivor] = shop.restores()
+    assert survivor["status"]["outcome"]["reason"] == "SetFailed"
+    assert state() == before
+
+
 def test_a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     assert "NothingToUndo" in shop.runs(UNDO, 64)
     shop.runs(REPLACE)

@@ -9,6 +9,7 @@ from cinderbank.restore.steps import RestoreObserved, RollbackContext
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import ReconcileContext, Step, Wait
+from cinderbank.runs.wait_limits import MAX_DELAY_SECONDS
 
 MAX_NAMES_SHOWN = 5
 
@@ -46,11 +47,18 @@ def broken_set_error(o: RestoreObserved) -> CinderbankError | None:
         cause = format_few_names(ended)
     elif rollback is not None and rollback.stage is RollbackStage.COMMITTED and len(others) + 1 < own_set.size:
         cause = "one of its VolumeRestores was deleted"
+    elif rollback is not None and len(others) + 1 < own_set.size and _has_waited_too_long(o, rollback):
+        # A member that was deleted early looks like one that is yet to be created. No PVC has been touched.
+        cause = f"only {len(others) + 1} of its {own_set.size} VolumeRestores exist"
     else:
         return None
     return ResourceFailed(
         f'nothing was replaced, because the set "{own_set.name}" cannot be rolled back: {cause}', reason="SetFailed"
     )
+
+
+def _has_waited_too_long(o: RestoreObserved, rollback: RollbackState) -> bool:
+    return (o.now - rollback.at).total_seconds() > MAX_DELAY_SECONDS
 
 
 def wait_for_set(o: RestoreObserved, rollback: RollbackState) -> Wait | None:
