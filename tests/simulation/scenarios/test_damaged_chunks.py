@@ -1,12 +1,14 @@
 """Restores and drills of the real operator that meet a lost chunk."""
 
 import json
+from functools import partial
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
 from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BANK, POLICY, RESTORE, ShopWithManualRuns
 from tests.simulation.support.clock import MINUTE
+from tests.simulation.support.forks import in_fork
 
 
 def prepare(clock, folder):
@@ -72,6 +74,19 @@ def test_the_drill_command_tests_pvcs_and_other_volumes_and_a_copy_of_the_bank(s
 def test_a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
     restore = _fails_and_heals(shop, lambda store, key: store.delete_many([key]))
     assert restore.condition("Ready").reason == "BackupDamaged"
+
+
+def test_a_dry_run_that_finds_missing_chunks_exits_with_1_unless_it_salvages(shop):
+    store = shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if "/chunks/" in key])
+
+    def dry_run(command):
+        done = shop.site.command(*command.split(), "--dry-run")
+        return done.code, "checked chunks are missing" in " ".join(done.text.split())
+
+    for command in ("restore files", "restore --all-volumes", "restore --pvc wal --to-pvc copy", "rollback -l app=db"):
+        assert in_fork(partial(dry_run, command)) == [1, True], command
+    assert dry_run("restore files --set salvage=true") == (0, True)
 
 
 def test_a_restore_says_once_that_it_skips_a_damaged_backup(shop):

@@ -75,7 +75,7 @@ def _preview_and_run(
     fields = {"clusterBank": parent.metadata.name, "newNamespaces": new, **duration.fields}
     print_plan(shown, arguments, fields, [*lines, *duration.lines])
     if arguments.dry_run:
-        return FAILED if shown.problems else OK
+        return FAILED if shown.would_fail else OK
     if plan.objects:
         counts = (len(new), "namespace"), (len(plan.objects), "new volume")
         what = " and ".join(format_count(count, noun) for count, noun in counts if count)

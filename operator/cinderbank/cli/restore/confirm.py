@@ -32,7 +32,7 @@ def review_plan(
     """Show the plan and ask for confirmation. Return None if the plan may start, and otherwise the exit code."""
     show_restore_plan(plan, arguments, fields, lines)
     if arguments.dry_run:
-        return FAILED if plan.problems else OK
+        return FAILED if plan.would_fail else OK
     pods = plan.pods if isinstance(plan, RollbackPlan) else None
     standbys = sum(bool(row.get("standby")) for row in plan.rows)
     if not asks or (plan.objects and confirm_restores(len(plan.objects), arguments, pods, standbys=standbys)):

@@ -40,7 +40,7 @@ def run_plan(cluster: Cluster, arguments: BackendOptions, planner: Callable[[], 
         if not _cancel_set(cluster, arguments, earlier):
             return TRY_AGAIN
     if review_plan(plan, arguments) is not None:
-        return OK if arguments.dry_run and plan.objects else FAILED
+        return OK if arguments.dry_run and plan.objects and not plan.lacks_data else FAILED
     try:
         created = list(start_restores(cluster, plan.objects.values()))
     except BaseException:

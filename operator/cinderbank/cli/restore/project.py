@@ -72,7 +72,7 @@ def restore_project(
             server_plans[step.server_set.server.id] = plan_server(step.server_set, options)
     _show_plan(plan, server_plans, request, arguments)
     if request.dry_run or (is_all_or_nothing and plan.table.problems):
-        return FAILED if plan.table.problems else OK
+        return FAILED if plan.table.would_fail else OK
     if not _confirm(plan, arguments):
         say("Nothing was restored.")
         return FAILED

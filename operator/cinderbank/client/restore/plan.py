@@ -46,6 +46,15 @@ class RestorePlan(PlanTable):
     keeps_new_volumes: bool = False
     """False for a drill or an undo."""
 
+    @property
+    def lacks_data(self) -> bool:
+        return any(each.lacks_data for each in self.restores)
+
+    @property
+    def would_fail(self) -> bool:
+        """True if the command would not restore everything. A dry run then fails too."""
+        return bool(self.problems) or self.lacks_data
+
     @classmethod
     def of(
         cls,

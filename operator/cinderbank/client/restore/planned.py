@@ -6,15 +6,19 @@ from typing import Any
 
 from cinderbank.bank.catalog.backup import Backup
 from cinderbank.bank.catalog.selector import limit_warnings
+from cinderbank.bank.store.interface import ARCHIVED_REASON
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.source import Lookup
 from cinderbank.client.cluster import new_object
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.client.run_specs import with_backup_id
+from cinderbank.errors import BAD_DATA_REASONS
 from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.runs.state import required
 from cinderbank.text.mappings import value_at
+
+_UNREADABLE_REASONS = BAD_DATA_REASONS | {ARCHIVED_REASON}
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +62,13 @@ class PlannedRestore:
     def problem(self) -> ObjectProblem | None:
         """Why the restore is not possible now; None if it is."""
         return self.refusal or self.search_problem or (self.check.problem if self.check else None)
+
+    @property
+    def lacks_data(self) -> bool:
+        """True if the check has found chunks that cannot be read, and the restore does not accept that."""
+        if self.check is None or self.spec.get("salvage"):
+            return False
+        return any(each.reason in _UNREADABLE_REASONS for each in self.check.warnings)
 
     @property
     def pvc(self) -> str:
