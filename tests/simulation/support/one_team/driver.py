@@ -9,7 +9,7 @@ from tests.simulation.invariants.one_team import Promises
 from tests.simulation.invariants.restores import RestoreInvariants
 from tests.simulation.support.clock import DAY, HOUR, MINUTE
 from tests.simulation.support.one_team.disasters import DISASTERS
-from tests.simulation.support.one_team.events import ACTS, TROUBLES, the_cluster_is_copied
+from tests.simulation.support.one_team.events import ACTS, TROUBLES, no_pod_starts, the_cluster_is_copied
 from tests.simulation.support.one_team.stale_watch_events import STALE_EVENTS
 from tests.simulation.support.site import SimulatedSite
 from tests.simulation.support.team import Team
@@ -92,6 +92,10 @@ class OneTeamSimulation(logging.Handler):
                 self.play(0, [next(self.stale_events).__name__, next(self.disasters).__name__])
         if days >= LONG_DAYS:
             self.play(0, [name for name in REQUIRED_ACTS if name not in self.drawn])
+            if "waits" not in self.promises.seen:  # few troubles make a run wait, so the draw may miss them all
+                self.begin(no_pod_starts)
+                self.day(acts=0)
+                self.recover()
 
     def end_troubles(self):
         self._tell("all troubles end")
