@@ -109,7 +109,10 @@ class _DeadlineReader(RawIOBase):
 
 class _DeadlineResponse(HTTPResponse):
     def begin(self) -> None:
-        self.fp = BufferedReader(reader := _DeadlineReader(self.fp.detach()))
+        reader = _DeadlineReader(self.fp.detach())
+        # If the buffer cannot be allocated, `fp` is closed. A detached one would hide the MemoryError by a ValueError.
+        self.fp = reader  # type: ignore[assignment]
+        self.fp = BufferedReader(reader)
         super().begin()
         reader.seconds_per_byte = 1 / MIN_BYTES_PER_SECOND
 

@@ -116,3 +116,16 @@ def test_an_answer_that_comes_byte_by_byte_is_given_up(start: bytes, monkeypatch
             pytest.raises(urllib3.exceptions.ReadTimeoutError),
         ):
             pools.request("GET", f"http://127.0.0.1:{listener.getsockname()[1]}/")
+
+
+def test_a_response_without_memory_for_its_buffer_raises_memory_error(monkeypatch):
+    def without_memory(raw):
+        raise MemoryError
+
+    monkeypatch.setattr("cinderbank.system.address_filter.BufferedReader", without_memory)
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        install_address_filter(urllib3.PoolManager(retries=False)) as pools,
+        pytest.raises(MemoryError),
+    ):
+        pools.request("GET", f"http://127.0.0.1:{listener.getsockname()[1]}/")
