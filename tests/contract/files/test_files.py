@@ -7,6 +7,7 @@ import pickle
 import random
 import shutil
 import stat
+import struct
 import subprocess
 import sys
 import tarfile
@@ -24,7 +25,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import encode_kek
 from cinderbank.errors import DataCorrupt, SourceGone, Unsupported
 from cinderbank.file_restore.archive import stream_tar
-from cinderbank.file_restore.extract import write_tree
+from cinderbank.file_restore.extract import dropped_permissions, write_tree
 from cinderbank.file_restore.filesystems import open_guest_volume
 from cinderbank.file_restore.guestfish import GuestfishError
 from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
@@ -194,6 +195,41 @@ def test_odd_folders_and_the_attributes_of_a_single_file(server_disk, tmp_path):
     file = fetch(server_disk, "data/plain", tmp_path / "plain")
     assert os.getxattr(file, "user.note") == b"\xffkept"
     assert file.stat().st_mtime_ns == server_disk.find(b"data/plain")[1].modified_ns
+
+
+def test_permissions_are_named_for_a_file_alone_and_in_its_directory(tree, tmp_path):
+    (source := tmp_path / "source").mkdir()
+    for name in ("acl", "capabilities", "plain"):
+        (source / name).touch()
+        (source / name).chmod(0o640)
+    # Linux stores each entry as tag, permissions and ID: the owner, user 7, the group, the mask, and the others.
+    entries = [(0x01, 6, -1), (0x02, 6, 7), (0x04, 0, -1), (0x10, 6, -1), (0x20, 0, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
+    os.setxattr(source / "acl", "system.posix_acl_access", acl)
+    net_raw = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
+    os.setxattr(source / "capabilities", "security.capability", net_raw)
+    subprocess.run(["mkfs.ext4", "-q", "-d", source, image := empty(tmp_path / "image", 16 * MIB)], check=True)
+    expected = {"acl": (["ACL"], 0o600), "capabilities": (["capabilities"], 0o640), "plain": ([], 0o640)}
+
+    with volume_of(image) as volume:
+        volume.mount()
+
+        def dropped_below(path):
+            found = {}
+            for info, content in volume.members(*volume.find(path.encode()), b"top"):
+                found[info.name] = dropped_permissions(info)
+                list(content)
+            return found
+
+        in_directory, directory = dropped_below("/"), fetch(volume, "/", tmp_path / "all")
+        for name, (dropped, mode) in expected.items():
+            assert dropped_below(name) == {"top": dropped}
+            assert in_directory[f"top/{name}"] == dropped
+            assert stat.S_IMODE(fetch(volume, name, tmp_path / name).stat().st_mode) == mode
+            assert stat.S_IMODE((directory / name).stat().st_mode) == mode
+        archive = b"".join(stream_tar(volume.members(*volume.find(b"acl"), b"from-tar")))
+    subprocess.run(["tar", "-x", "--xattrs", "--xattrs-include=*", "-C", tmp_path], input=archive, check=True)
+    assert os.getxattr(tmp_path / "from-tar", "system.posix_acl_access") == acl
 
 
 def test_no_other_file_system_is_taken_for_one_that_is_lost(tree, folder):
