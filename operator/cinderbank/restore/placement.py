@@ -216,12 +216,16 @@ def image_size_warnings(image_bytes: int) -> list[RunWarning]:
     return [RunWarning("ImageTooLarge", message)]
 
 
+SALVAGE_ADVICE = "set spec.salvage to restore the rest"
+"""A command that has no such field removes this from the message."""
+
+
 def damage_warnings(look: ChunkPresence, *, salvage: bool) -> list[RunWarning]:
     warnings = []
     if look.problem:
         warnings.append(RunWarning(look.problem_reason, look.problem))
     if look.missing:
-        advice = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
+        advice = "they would be replaced by zeros" if salvage else SALVAGE_ADVICE
         message = f"{look.missing} of {look.looked} checked chunks are missing: {advice}"
         warnings.append(RunWarning("BackupDamaged", ". ".join(filter(None, (message, look.cause)))))
     return warnings

@@ -277,6 +277,13 @@ def skip_warnings(reasons: Iterable[tuple[Backup, str]]) -> list[RunWarning]:
     return [RunWarning(NEWER_SKIPPED, f"the newer {point}, is skipped: {reason}") for point, reason in ordered]
 
 
+def is_reported_as_skipped(backup: Backup, warnings: Iterable[RunWarning]) -> bool:
+    """Return True if one of the warnings is that of `skip_warnings` for this backup, with whichever cause. The status
+    of a dry run has only their texts."""
+    beginning = f"the newer backup {backup.backup_id} "
+    return any(each.reason == NEWER_SKIPPED and each.message.startswith(beginning) for each in warnings)
+
+
 def limit_warnings(warnings: Iterable[RunWarning]) -> tuple[RunWarning, ...]:
     """Return at most `MAX_WARNINGS` distinct warnings, to fit in a status. The last one counts any omitted ones."""
     found = tuple(dict.fromkeys(warnings))

@@ -10,14 +10,13 @@ from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty
 from cinderbank.bank.catalog.backup import KEY_REASONS, Backup, VolumeKey
-from cinderbank.bank.catalog.selector import NEWER_SKIPPED
+from cinderbank.bank.catalog.selector import NEWER_SKIPPED, is_reported_as_skipped
 from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.source import (
     Lookup,
     deleted_before_view_problem,
     excluded_warnings,
-    is_reported_as_skipped,
     lost_warnings,
     selector_of,
 )

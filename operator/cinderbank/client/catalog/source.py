@@ -9,7 +9,7 @@ from typing import Protocol
 
 from cinderbank.api.volume_restore import RestoreSelector
 from cinderbank.bank.catalog.backup import Backup, VolumeKey
-from cinderbank.bank.catalog.selector import NEWER_SKIPPED, group_by_volume, has_tags, is_in_time, skip_warnings
+from cinderbank.bank.catalog.selector import group_by_volume, has_tags, is_in_time, skip_warnings
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.dry_runs import RestoreCheck
 from cinderbank.facts import BackupSelector, RunWarning
@@ -103,12 +103,6 @@ def lost_warnings(found: Lookup, lost: Iterable[Backup]) -> list[RunWarning]:
         return has_name and is_in_time(backup, wanted) and has_tags(backup, wanted)
 
     return skip_warnings((each, each.fault) for each in lost if each.at > newest.at and matches(each))
-
-
-def is_reported_as_skipped(backup: Backup, warnings: Iterable[RunWarning]) -> bool:
-    """Return True if one of the warnings is that of `skip_warnings` for this backup, with whichever cause."""
-    beginning = f"the newer backup {backup.backup_id} "
-    return any(each.reason == NEWER_SKIPPED and each.message.startswith(beginning) for each in warnings)
 
 
 def excluded_warnings(

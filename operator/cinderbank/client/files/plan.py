@@ -34,6 +34,7 @@ from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.outages import is_outage_reason
 from cinderbank.kube.paths import jobs_path, pods_path, pvc_path
+from cinderbank.restore.placement import SALVAGE_ADVICE
 from cinderbank.runs.pvc.temporary import files_job_name
 from cinderbank.runs.state import required
 from cinderbank.text.mappings import deep_merge
@@ -48,8 +49,6 @@ _SEARCH_ACTIONS = {
     "SelectorTooWide": _NARROW_THE_SEARCH,
 }
 """The usual advice is about a VolumeRestore, which the user of this command never sees."""
-_SALVAGE_ADVICE = "set spec.salvage to restore the rest"
-"""Part of the operator's message about missing chunks."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -120,7 +119,7 @@ def _without_restore_terms(problem: ObjectProblem) -> ObjectProblem:
 def error_of(problem: ObjectProblem, spec: Raw) -> CinderbankError:
     """Return the error of a command whose restore, which has this spec, has this problem."""
     if problem.reason in BAD_DATA_REASONS:
-        message = problem.message.replace(f": {_SALVAGE_ADVICE}", "")
+        message = problem.message.replace(f": {SALVAGE_ADVICE}", "")
         problem = replace(problem, message=message, action=_damage_action(spec))
     may_pass = problem.passes or problem.reason == "NotSeen" or is_outage_reason(problem.reason)
     kind = Unavailable if may_pass else ResourceFailed
