@@ -90,7 +90,6 @@ nav:
     - Threat model: reference/security.md
     - Cloud requirements: clouds.md
     - Quota: quota.md
-    - Upgrade notes: reference/compatibility.md
   - Backups and restores:
     - Policies, retention and ownership: reference/policies.md
     - Ports of a restored server: reference/server-ports.md

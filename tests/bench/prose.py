@@ -186,33 +186,12 @@ restic's snapshots share their data, which makes its checks and deletions cheape
 
 {caption}
 """,
-    "policies": """
-## Many policies on one operator
-
-The API server is real, and the cloud is simulated. In this section and the next four, CPU time and memory are those of the operator.
-
-{costs}
-""",
-    "backups": """
-## Many backups on one operator
-
-All servers are simulated. 100 backups wait for a transfer slot, 100 cannot reach Keystone, and the others are Completed.
-
-{costs}
-""",
-    "jobs": """
-## Many transfers at once
-
-The API server and the Job controller are real. Each download is throttled to 20 s, so that the slots are the bottleneck.
-
-{costs}
-""",
     "cluster": """
 ## One ClusterBackupBank for many namespaces
 
 An encrypted ClusterBackupBank serves namespaces with five PVCs each. Kubernetes is real. OpenStack and S3 are simulated
 and answer at once, the rate limit is raised, and each volume has two blocks of data. Real backups take longer, and need
-[more polling](sizing.md#calculation). The table counts the operator's requests, without those of the Jobs.
+[more polling](sizing.md#calculation). CPU time, memory and requests are those of the operator, without its Jobs.
 
 {costs}
 
@@ -242,7 +221,7 @@ If a GET takes 30 ms and a LIST takes 150 ms, the search for one name takes {sec
 """,
 }
 
-ONLY_IN_JSON = ("far", "fleet", "transports", "import", "growth", "memory", "page")
+ONLY_IN_JSON = ("far", "fleet", "transports", "import", "growth", "memory", "policies", "backups", "jobs", "page")
 """The parts without a section. README.md has their method."""
 
 HOW = """
@@ -261,5 +240,5 @@ A caption names the part that `make bench PARTS=...` runs again. Each run measur
 zstd level 1 for all data. With the current levels, compressible data takes less space, and more CPU time and memory.
 
 The JSON file also has the commits, the tool versions, the noise and further cases, such as a store with high latency, disk
-imports and the web UI. `tests/bench/README.md` in the repository has the details of each method.
+imports, many policies and backups, and the web UI. `tests/bench/README.md` in the repository has the details of each method.
 """

@@ -389,18 +389,6 @@ def _of_last_case(rows: Rows) -> list[Measurement]:
     return [row for row in rows if row.case == rows[-1].case]
 
 
-def _policies(rows: Rows) -> Blanks:
-    return {"costs": _costs(_of_last_case(rows), title=rows[-1].case)}
-
-
-def _backups(rows: Rows) -> Blanks:
-    return {"costs": _costs(_of_last_case(rows), ("S3 requests", "cloud requests", "status writes"), rows[-1].case)}
-
-
-def _jobs(rows: Rows) -> Blanks:
-    return {"costs": _costs(rows, ("slots", "S3 requests", "cloud requests", "bytes of one object"), rows[-1].case)}
-
-
 def _cluster(rows: Rows) -> Blanks:
     cases = list(dict.fromkeys(row.case for row in rows if row.case.endswith(names.NAMESPACES.format(""))))
     largest = [row for row in rows if row.case in cases[-1:]]
@@ -443,9 +431,6 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "commands": _commands,
     "wide": _wide,
     "path": _path,
-    "policies": _policies,
-    "backups": _backups,
-    "jobs": _jobs,
     "cluster": _cluster,
     "recovery": _recovery,
     "search": _search,

@@ -32,15 +32,14 @@ class OperatorOptions(CommandOptions):
 def operator(arguments: OperatorOptions) -> int:
     """Run the operator.
 
-    It reconciles VolumeBackups, VolumeRestores, VolumeBackupPolicies, BackupBanks
-    and BankChecks, and maintains the RecoveryPoints. In a Pod it uses the Pod's
+    It reconciles cinderbank's custom resources. In a Pod it uses the Pod's
     ServiceAccount, and elsewhere it uses KUBECONFIG.
 
     Every setting is a CINDERBANK_ environment variable, and options take
     precedence. See docs/reference/settings.md.
 
-    The exit code is 0 after SIGTERM or SIGINT, 64 for invalid settings, and 1 if
-    the watches fail.
+    The exit code is 0 after SIGTERM or SIGINT, 64 for invalid settings, 1 if the
+    watches fail, and 14 if it cannot renew its Lease.
 
     Examples:
       cinderbank operator --namespace shop,billing --log-format text

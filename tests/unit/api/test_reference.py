@@ -144,8 +144,7 @@ def test_the_manual_the_alerts_and_the_health_checks_name_no_internal_field() ->
     for resource in ALL_RESOURCES:
         shown |= status_paths(resource.kind)[0]
         internal |= status_paths(resource.kind)[1]
-    pages = MANUAL - {"reference/compatibility.md"}  # the upgrade notes name the fields that are no longer written
-    files = [ROOT / "README.md", ROOT / "deploy/chart/alerts.yaml", *(ROOT / "docs" / page for page in pages)]
+    files = [ROOT / "README.md", ROOT / "deploy/chart/alerts.yaml", *(ROOT / "docs" / page for page in MANUAL)]
     files += [*ROOT.glob("deploy/gitops/**/*.*"), *ROOT.glob("deploy/samples/**/*.yaml")]
     named = {(file.name, path) for file in files for path in named_paths(file.read_text())}
     assert ("alerts.md", "missedChange") in named and "intents" in internal

@@ -227,8 +227,6 @@ def test_the_report(tmp_path: Path) -> None:
     assert "- cinder-backup zlib, sparse, backup: refused: 400 no" in text
     assert "| curl \\| curl | 2.0 | 1.0 | – | – |" in text
     assert "| restic |" not in text
-    assert "| idle | 600.0 | 5.0 | 120 |" in text
-    assert "| starting all backups | 60.0 | 9.0 | 120 | 7 | 0 | 0 |" in text
     assert "- cinderbank, 500 policies, a run of all of them: away" in text
     assert "abc" not in text
     body = json.loads((tmp_path / "benchmarks.json").read_text())
@@ -236,6 +234,8 @@ def test_the_report(tmp_path: Path) -> None:
     assert body["ratios"]["data_path_vs_curl"] == 1.0
     assert body["ratios"]["data_path_vs_borg"] is None
     assert len(body["raw"]["peers"]["measurements"]) == 6
+    assert body["raw"]["policies"]["measurements"][0]["seconds"] == 600
+    assert body["raw"]["backups"]["measurements"][0]["counts"] == {"S3 requests": 7}
 
 
 def test_a_report_of_one_part_says_what_it_lacks(tmp_path: Path) -> None:
