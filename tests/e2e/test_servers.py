@@ -178,7 +178,7 @@ def test_a_server_from_an_image_comes_back_without_kubernetes(
     old.create(imageRef=nova.IMAGE_ID)
     for name in ("one", "two"):
         old.attach(a.site.make_volume(name, Content(1, 1)))
-    assert "root disk of db-1 is not a volume" in typed(BACKUP, tmp_path, here)
+    assert "db-1-root" not in typed(BACKUP.replace("--root-disk", "--no-root-disk"), tmp_path, here)
     assert "not taken together" not in typed(f"cinderbank restore --server {NAME} --dry-run", tmp_path, here)
 
     BankShell(tmp_path, stage.environment, scene.prefix, "site-b")  # writes bank.yaml

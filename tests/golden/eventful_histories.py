@@ -1,9 +1,8 @@
 """Adds triggered runs, groups of Pods and clock jumps to the histories of run_histories.py, and prints what a release keeps.
 
-    git archive RELEASE | tar x -C TREE
-    PYTHONPATH=TREE/operator python -m tests.golden.eventful_histories 200 > tests/golden/RELEASE/kept_backups.jsonl
+    python -m tests.golden.eventful_histories 200 > tests/golden/RELEASE/kept_backups.jsonl
 
-It works with the code of 0.6.0 and later. A policy's backups are VolumeBackup objects, so each release reads their times
+Run it in the tree of the release. A policy's backups are VolumeBackup objects, so each release reads their times
 itself. A seed must always give the same history. tests/unit/policy/test_kept_backups.py compares today's code with the file.
 """
 
@@ -15,18 +14,11 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.client.pruning import retention_verdicts
 from cinderbank.kube.summaries import child_of
+from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention
 from cinderbank.policy.volume_selection import child_labels
 from tests.golden.make_run_decisions import at_last_site, rows_of
 from tests.golden.run_histories import History, PolicyBackupState
-
-try:
-    from cinderbank.policy.clock_jumps import with_plausible_times
-except ImportError:  # version 0.6.0
-
-    def with_plausible_times(children, now):
-        return children
-
 
 ZONE = ZoneInfo("Europe/Paris")
 CLOCKS = ("run", "end", "api", "cloud")

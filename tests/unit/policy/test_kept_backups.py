@@ -14,6 +14,9 @@ from tests.golden.eventful_histories import EventfulHistory, letters, policy_ver
 from tests.sweeps import sample_and_all
 
 RELEASE = "eb1d62bc"
+GENERATOR = "5a83b751"
+"""A commit in which eventful_histories.py has the names of that release's code."""
+RECORDED = ROOT / "tests/golden" / RELEASE / "kept_backups.jsonl"
 
 
 def compare(lines):
@@ -21,15 +24,25 @@ def compare(lines):
     for seed, line in enumerate(lines):
         history = EventfulHistory(seed)
         for kind, decide in (("policy", policy_verdicts), ("prune", prune_verdicts)):
+            if kind == "prune" and has_an_id_twice(history):
+                changes["impossible"] += 1
+                continue
             verdicts = decide(history)
             for (name, today), released in zip(letters(verdicts).items(), json.loads(line)[kind], strict=True):
                 changes[kind, released, today] += 1
                 if today == "D" and released != "D":
                     assert released == "F", f"seed {seed}, {kind}: {name}"
                     assert is_after_misdated_failure(history, verdicts, name), f"seed {seed}, {kind}: {name}"
+    assert changes["impossible"] <= len(lines) // 20
     for kind in ("policy", "prune"):
         assert changes[kind, "D", "D"], "the histories must have backups that expire"
         assert changes[kind, "D", "K"], "the histories must have backups that only today's rules keep"
+
+
+def has_an_id_twice(history):
+    """The generator makes an ID from the time alone, so a clock jump can repeat one. No bank accepts that."""
+    ids = [each.about.backup_id for each in history.backups]
+    return len(set(ids)) < len(ids)
 
 
 def is_after_misdated_failure(history, verdicts, name):
@@ -48,14 +61,17 @@ def is_after_misdated_failure(history, verdicts, name):
 
 @pytest.mark.parametrize("count", sample_and_all(60, 200))
 def test_all_that_the_release_has_kept(count):
-    compare((ROOT / "tests/golden" / RELEASE / "kept_backups.jsonl").read_text().splitlines()[:count])
+    compare(RECORDED.read_text().splitlines()[:count])
 
 
 @pytest.mark.nightly
 def test_more_histories_with_the_code_of_the_release(tmp_path):
     command = [sys.executable, "-m", "tests.golden.eventful_histories", "2000"]
     environment = os.environ | {"PYTHONPATH": str(unpack(RELEASE, tmp_path) / "operator")}
-    compare(subprocess.check_output(command, cwd=ROOT, env=environment, text=True).splitlines())
+    tests = unpack(GENERATOR, tmp_path / "generator")
+    printed = subprocess.check_output(command, cwd=tests, env=environment, text=True)
+    assert printed.startswith(RECORDED.read_text())
+    compare(printed.splitlines())
 
 
 @pytest.mark.parametrize("count", sample_and_all(40, 200))
