@@ -117,8 +117,8 @@ class Interleaving:
             content_for = changed_a_little if self.has_patches else content_of
             self._write(site, new_id(chance), content_for(chance), bases, 1, speed)
         elif kind == "again" and self._sessions:
-            # Two runs of one attempt would write the same full chunks, but other packs.
-            self._write(*chance.choice(self._sessions), (), next(self._attempts) if self.has_patches else 2, speed)
+            # Each run has a new number (W3). Two runs can store different objects, as when a base is deleted between them.
+            self._write(*chance.choice(self._sessions), (), next(self._attempts), speed)
         elif kind == "discarder" and self._sessions and self.has_faults:
             owner, backup_id, _ = chance.choice(self._sessions)
             self.scheduler.start(kind, lambda store: self._discard(store, owner, backup_id), speed)
