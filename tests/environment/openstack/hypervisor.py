@@ -51,7 +51,7 @@ def announce(test_env: RealEnvironment) -> list[str]:
 def before_start(test_env: RealEnvironment) -> None:
     apt.ensure(test_env, PACKAGES)
     for site in test_env.sites:
-        folder, host = site.folder / NAME, f"libvirt-{site.letter}"
+        folder, host = site.folder / NAME, _host(site)
         site.fill("hypervisor.conf", folder / "hypervisor.conf", HOST=host, FOLDER=folder)
         # A copy, because Nova would take the other host's compute_id from the folder of the original.
         shutil.copy(site.folder / nova.NAME / "nova.conf", folder)
@@ -133,10 +133,14 @@ def _create_flavor(site: OpenStackSite) -> None:
         site.admin.call("POST", f"{url}/{flavor}/os-extra_specs", {"extra_specs": {f"trait:{TRAIT}": rule}})
 
 
+def _host(site: OpenStackSite) -> str:
+    return f"libvirt-{site.letter}"
+
+
 def _compute(site: OpenStackSite) -> Service:
     folder, name, placement = site.folder / NAME, f"{site.name}.{NAME}", f"placement_{site.letter}"
     reported = f"{placement}.resource_provider_traits join {placement}.traits on id = trait_id where name = '{TRAIT}'"
-    usual = nova.daemon(site, "nova-compute", reported)
+    usual = nova.daemon(site, "nova-compute", f"{reported} and {nova.has_heartbeat(site, _host(site))}")
     command = (installation.program(site.test_env, "python"), DRIVERS / "rig_libvirt.py")
     settings = (f"--config-file={folder / each}" for each in ("nova.conf", "hypervisor.conf"))
     unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")

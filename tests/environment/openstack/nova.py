@@ -146,10 +146,19 @@ def _steps(test_env: RealEnvironment) -> list[list[Service]]:
         second.append(daemon(site, "nova-conductor", f"{registered} 'conductor'"))
         second.append(daemon(site, "nova-scheduler", f"{registered} 'scheduler'"))
         third.append(_api(site, "nova", "nova.wsgi.osapi_compute"))
-        compute = daemon(site, "nova-compute", f"placement_{site.letter}.inventories")
+        is_up = has_heartbeat(site, f"rig-{site.letter}")
+        compute = daemon(site, "nova-compute", f"placement_{site.letter}.inventories where {is_up}")
         # Its FUSE mounts end with the namespace.
         third.append(replace(compute, argv=_command(site, DRIVERS / "rig_compute.py"), in_namespace=True))
     return [first, second, third]
+
+
+def has_heartbeat(site: OpenStackSite, host: str) -> str:
+    """Return an SQL condition. Placement's rows outlast a restart, but the scheduler skips a host until it reports."""
+    return (
+        f"exists (select 1 from nova_{site.letter}.services s where s.topic = 'compute' and s.host = '{host}'"
+        " and coalesce(s.last_seen_up, s.created_at) > utc_timestamp() - interval 5 minute)"
+    )
 
 
 def _environment(site: OpenStackSite) -> dict[str, str]:
