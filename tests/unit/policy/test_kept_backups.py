@@ -17,6 +17,8 @@ RELEASE = "eb1d62bc"
 GENERATOR = "5a83b751"
 """A commit in which eventful_histories.py has the names of that release's code."""
 RECORDED = ROOT / "tests/golden" / RELEASE / "kept_backups.jsonl"
+SEED_WITH_REPEATED_IDS = 955
+"""The release's prune takes two backups with one ID for one, and so misses a complete run in this history."""
 
 
 def compare(lines):
@@ -24,8 +26,8 @@ def compare(lines):
     for seed, line in enumerate(lines):
         history = EventfulHistory(seed)
         for kind, decide in (("policy", policy_verdicts), ("prune", prune_verdicts)):
-            if kind == "prune" and has_an_id_twice(history):
-                changes["impossible"] += 1
+            if (seed, kind) == (SEED_WITH_REPEATED_IDS, "prune"):
+                assert has_an_id_twice(history)
                 continue
             verdicts = decide(history)
             for (name, today), released in zip(letters(verdicts).items(), json.loads(line)[kind], strict=True):
@@ -33,7 +35,6 @@ def compare(lines):
                 if today == "D" and released != "D":
                     assert released == "F", f"seed {seed}, {kind}: {name}"
                     assert is_after_misdated_failure(history, verdicts, name), f"seed {seed}, {kind}: {name}"
-    assert changes["impossible"] <= len(lines) // 20
     for kind in ("policy", "prune"):
         assert changes[kind, "D", "D"], "the histories must have backups that expire"
         assert changes[kind, "D", "K"], "the histories must have backups that only today's rules keep"
