@@ -51,23 +51,28 @@ class _Handler(BaseHTTPRequestHandler):
             threading.Thread(target=self.receive, args=(process.stdin,), daemon=True).start()
             errors = threading.Thread(target=self.forward, args=(2, process.stderr), daemon=True)
             errors.start()
-            if not self.forward(1, process.stdout):
-                return
-            errors.join()
+            is_connected = self.forward(1, process.stdout)
+            process.stdout.close()  # ends a command that is still writing
+            errors.join()  # before Popen closes the pipe that this thread reads
             code = process.wait()
+        if not is_connected:
+            return
         failure = {"status": "Failure", "message": f"command terminated with non-zero exit code: {code}"}
         self.send_frame(BINARY, b"\x03" + json.dumps(failure if code else {"status": "Success"}).encode())
         self.send_frame(CLOSE, struct.pack("!H", 1000))
 
     def forward(self, channel, pipe):
-        """Returns False if the connection is to break."""
+        """Returns False if the connection is broken."""
         sent_bytes = 0
         while piece := os.read(pipe.fileno(), self.kubelet.piece_bytes):
             sent_bytes += len(piece)
             if self.kubelet.bytes_until_break is not None and sent_bytes > self.kubelet.bytes_until_break:
                 self.connection.shutdown(socket.SHUT_RDWR)
                 return False
-            self.send_frame(BINARY, bytes([channel]) + piece)
+            try:
+                self.send_frame(BINARY, bytes([channel]) + piece)
+            except OSError:
+                return False
         return True
 
     def receive(self, stdin):
