@@ -169,6 +169,9 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
     shops.follow(f"{rollback} --delta --yes")
     assert MAY_SYNC in shops.follow(runbook.RESTORE_PVCS)
     shops.follow('cinderbank resume -n "$NAMESPACE"')
+    # The run after the rollback starts now. It must end before the Pods attach the volumes, because the test
+    # environment's NFS has no hypervisor that could then delete its snapshots.
+    until(lambda: {*clones.values()} <= wait_for_backups(second.home), LIMIT_SECONDS, "the run after the rollback")
     shops.follow(START_TARGET, to="b")
     second.wait_until_up()
     assert (data_of(second), second.volumes()) == (expected, clones)
