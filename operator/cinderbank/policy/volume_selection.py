@@ -307,8 +307,11 @@ CREATED_ANNOTATION = "cinderbank.io/created-for-run-at"
 
 def run_number(children: Collection[PolicyBackup], run_at: datetime) -> int:
     """Return the number that the backups of this run have, or else the next one."""
+    # Once the policy counts on its own, a jump to the adopted numbers would look like lost runs to a restore.
+    counted = [each for each in children if not each.is_adopted] or children
+    last_number = max((each.run_number for each in counted), default=0)
     numbers = (each.run_number for each in children if each.first_run_at == run_at)
-    return max(numbers, default=max((each.run_number for each in children), default=0) + 1)
+    return max(numbers, default=last_number + 1)
 
 
 def run_label(at: datetime) -> str:

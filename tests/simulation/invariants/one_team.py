@@ -113,7 +113,7 @@ class Promises:
         """The newest backup of each disk that has one. For the server, its newest complete set."""
         if app == "web":
             return next(iter(self.team.complete_sets(app)), [])
-        return [backup for disk in self.team.of(app) for backup in self.team.whole(disk)[:1]]
+        return [backup for disk in self.team.of(app) for backup in self.team.not_undone(disk)[:1]]
 
     def expected(self, app):
         """The backups that a restore of all disks must take, according to docs/reference/runs.md."""

@@ -200,6 +200,15 @@ class Team:
     def whole(self, disk):
         return [each for each in self.stored(disk) if not each.is_damaged]
 
+    def not_undone(self, disk):
+        """Its whole backups, without those of a volume that took its place until an undo brought it back."""
+        own = [each.at for each in self.stored(disk) if disk.volume and each.volume_id == disk.volume.id]
+
+        def is_undone(backup):
+            return own and backup.volume_id != disk.volume.id and min(own) < backup.at < max(own)
+
+        return [each for each in self.whole(disk) if not is_undone(each)]
+
     def covering(self, disk):
         """The whole backups of its present volume, and of those that it was restored from."""
         line = [disk.volume.id]
@@ -221,7 +230,7 @@ class Team:
         return sorted(complete, key=lambda run: run[0].at, reverse=True)
 
     def newest_complete_run(self, app, backups_of=None):
-        return next(iter(self.complete_runs(app, backups_of or self.whole)), [])
+        return next(iter(self.complete_runs(app, backups_of or self.not_undone)), [])
 
     def runs_back(self, run):
         """Counts the newer runs and manual backups in the bank, or the policy's newer runs with the expired ones."""
