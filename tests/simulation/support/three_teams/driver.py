@@ -81,6 +81,8 @@ def the_team_rests(life):
     for raw in team.objects(BANK, POLICY):
         if _takes_a_childs_name(raw):
             team.delete(raw)
+    for raw in team.imitations_of_later_runs():
+        team.delete(raw)
     life.wait(team_events.TOO_LONG_SECONDS)
     life.invariants.check_floor()
 

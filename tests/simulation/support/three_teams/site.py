@@ -7,6 +7,7 @@ server of its own, both in memory.
 import random
 from datetime import timedelta
 
+from cinderbank.bank.store.interface import PeekResult
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
 from cinderbank.runs.intents import is_temporary
@@ -63,11 +64,21 @@ class SimulatedBucket(SimulatedStore):
             self.has_been_read[key] = True
         return super().get(key, max_bytes)
 
+    def first_bytes(self, key, size_bytes, count_bytes):
+        """A range request, which is no download: its reader cannot verify the object."""
+        body = super().get(key, size_bytes)
+        return None if body is None else PeekResult(body[:count_bytes])
+
     def _index(self, *keys):
         super()._index(*keys)
         for key in keys:
             if key in self.objects:
                 self.written_at.setdefault(key, self.clock.seconds)
+
+
+class _PrefixWithRanges(Prefix):
+    def peek(self, row, count_bytes):
+        return self.bucket.first_bytes(self.prefix + row.key, row.size_bytes, count_bytes)
 
 
 class _Clouds(FakeClouds):
@@ -180,7 +191,7 @@ class ThreeTeams(ReplaceableCluster):
 
     def store_at(self, location):
         bucket = OWN_BUCKET if location.endpoint_url == OWN_ENDPOINT else location.bucket
-        return Prefix(self.stores[bucket], location)
+        return _PrefixWithRanges(self.stores[bucket], location)
 
     def adjust_quota(self):
         """The administrator provides for the volumes that stay, and for only a few temporary ones."""

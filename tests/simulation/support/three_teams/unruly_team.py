@@ -75,6 +75,7 @@ class UnrulyTeam:
         self.site = site
         self.rng = rng
         self._count = 0
+        self._imitated_runs = {}
 
     # Its permissions. Each request is printed, so that the output shows how a fault came about.
 
@@ -274,4 +275,10 @@ class UnrulyTeam:
     def imitate_child(self, policy, volume_id, run_at, spec, annotations=None):
         """Creates a backup with the name and the labels that the policy gives its own of this volume and run."""
         labels = child_labels(policy, volume_id, run_at)
-        self.create(BACKUP, child_name(policy, volume_id, run_at), spec, labels=labels, annotations=annotations or {})
+        name = child_name(policy, volume_id, run_at)
+        self._imitated_runs[name] = run_at
+        self.create(BACKUP, name, spec, labels=labels, annotations=annotations or {})
+
+    def imitations_of_later_runs(self):
+        now = self.site.clock.now()
+        return self.named(BACKUP, {name for name, run_at in self._imitated_runs.items() if run_at > now})
