@@ -93,8 +93,8 @@ def test_a_cluster_bank_for_its_administrator_and_a_team(
         team.wait("vbp", "nightly", lambda found: found["status"].get("volumesSelected") == 2, seconds=120)
         assert browser.complaints() == []
         browser.driver.find_element("link text", "Backups").click()
-        browser.click("Files")
-        browser.wait("This bank belongs to the cluster", "#files")
+        browser.wait(f"Files is disabled. Bank {team.name}/cluster belongs to the cluster")
+        assert browser.value("document.querySelector('button[data-deed=files]').disabled")
         browser.driver.save_screenshot(tmp_path / "files.png")
 
 
