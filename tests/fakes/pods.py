@@ -65,5 +65,12 @@ class FakeContainers:
             return f"ended {freeze.problem}{' after-exit 1' if after == 'false' else ''}\n"
         return "frozen\n" if freeze.since <= now < freeze.until else "running\n"
 
+    def terminate(self, pod: str) -> None:
+        """A watchdog that gets SIGTERM thaws first."""
+        now = self.clock.now()
+        for (name, _), freeze in [*self.freezes.items()]:
+            if name == pod and now < freeze.until:
+                freeze.until, freeze.problem = now, "lost"
+
     def _is_frozen(self, pod: str) -> bool:
         return any(name == pod and self.clock.now() < each.until for (name, _), each in [*self.freezes.items()])

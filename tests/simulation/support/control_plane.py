@@ -70,6 +70,7 @@ class ControlPlane:
         self.pvcs_path = pvc_path("team")
         self.due = math.inf
         self.on_provision = lambda volume: None
+        self.on_stop = lambda pod: None
         self.history = []
         """What has happened to Pods and PVCs: "start", "stop" or "provision"."""
         self.started_at = {}
@@ -200,6 +201,7 @@ class ControlPlane:
 
     def _unmount(self, name):
         self.history.append("stop")
+        self.on_stop(name)
         for volume in self.mounted.pop(name, ()):
             volume.status = "available"
 

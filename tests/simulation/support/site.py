@@ -263,6 +263,7 @@ class SimulatedSite:
         self.kube = SimulatedKube(clock, rng, self.containers)
         self.fate = random.Random(rng.random())
         self.plane = ControlPlane(self.kube, self.cloud, self.fate)
+        self.plane.on_stop = self.containers.terminate
         self.kill_chance = 0
         self.stores = defaultdict(lambda: SimulatedStore(clock, self.faults))
         self.jobs = defaultdict(lambda: self.job_runner(self))
