@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import ssl
 import subprocess
 from collections.abc import Mapping
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.environment import loopback, pki
+from tests.environment.files import PRIVATE, write_atomically
 from tests.environment.ports import Ports
 
 SERVICE_ACCOUNT_TOKEN_S = 24 * 3600
@@ -180,11 +180,8 @@ class Cluster:
             "current-context": self.name,
         }
         target.parent.mkdir(parents=True, exist_ok=True)
-        aside = target.with_name(f"{target.name}.{os.getpid()}")
         # kubectl and clients read JSON: it is YAML. 0600, for they warn about anything wider.
-        with open(aside, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-            json.dump(content, file, indent=1)
-        aside.replace(target)
+        write_atomically(target, json.dumps(content, indent=1), PRIVATE)
 
 
 def _base64(file: Path) -> str:

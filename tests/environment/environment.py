@@ -1,9 +1,10 @@
 """Writes .rig/env, which gives a shell the addresses and credentials of the test environment."""
 
-import os
 import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from tests.environment.files import PRIVATE, write_atomically
 
 if TYPE_CHECKING:
     from tests.environment.real_environment import RealEnvironment
@@ -37,8 +38,5 @@ def write(test_env: RealEnvironment) -> Path:
                 lines.append(f"# {remark}\n")
             lines.append(f"{name}={shlex.quote(value)}\n")
     lines.append(TAIL.format(state=test_env.state))
-    aside = path.with_name("env.new")
-    aside.touch(mode=0o600)
-    aside.write_text("".join(lines))
-    os.replace(aside, path)
+    write_atomically(path, "".join(lines), PRIVATE)
     return path

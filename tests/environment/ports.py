@@ -6,6 +6,7 @@ import zlib
 from collections.abc import Iterable
 from pathlib import Path
 
+from tests.environment.files import write_atomically
 from tests.environment.processes import Process, command_line
 
 # Position in the block. Append, never reorder: a test environment that is up keeps its block's numbers.
@@ -128,9 +129,9 @@ def choose(state: Path) -> Ports:
 
 def _save(state: Path, ports: Ports) -> None:
     state.mkdir(parents=True, exist_ok=True)
-    aside = state / "ports.json.new"
-    aside.write_text(json.dumps({"first": ports.first, "ports": ports.as_dict()}, indent=1) + "\n")
-    os.replace(aside, state / "ports.json")
+    write_atomically(
+        state / "ports.json", json.dumps({"first": ports.first, "ports": ports.as_dict()}, indent=1) + "\n"
+    )
 
 
 def refuse_taken(ports: Iterable[int]) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.environment import namespace, ports
+from tests.environment.files import write_atomically
 from tests.environment.part import Part
 from tests.environment.paths import STATE, cache
 from tests.environment.progress import Progress
@@ -63,9 +64,7 @@ class RealEnvironment:
 
     def mark_up(self) -> None:
         """Notes what runs at the end of an `up`."""
-        aside = self._up_file.with_suffix(".new")
-        aside.write_text(json.dumps(self.supervisor.recorded(), indent=1))
-        os.replace(aside, self._up_file)
+        write_atomically(self._up_file, json.dumps(self.supervisor.recorded(), indent=1))
 
     def say(self, text: str) -> None:
         """One line of progress."""
@@ -108,9 +107,7 @@ class RealEnvironment:
 
     def keep_backends(self, backends: dict[str, str]) -> None:
         """Holds on to the choice: a later command may run with another environment."""
-        aside = self._backends_file.with_suffix(".new")
-        aside.write_text(json.dumps(backends))
-        os.replace(aside, self._backends_file)
+        write_atomically(self._backends_file, json.dumps(backends))
 
     @property
     def backends_kept(self) -> bool:

@@ -1,11 +1,11 @@
 """Installs and starts the processes of the S3 servers. Their users and buckets are in s3.py."""
 
 import json
-import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.environment import conda, loopback, pki
+from tests.environment.files import write_atomically
 from tests.environment.ports import BLOCK_PORTS
 from tests.environment.service import Service
 from tests.environment.sigv4 import Keys
@@ -96,10 +96,7 @@ def _make_certificates(test_env: RealEnvironment) -> None:
     certificates = folder / "certs"
     certificates.mkdir(parents=True, exist_ok=True)
     for name, source in (("public.crt", "server.crt"), ("private.key", "server.key")):
-        target = certificates / name
-        aside = certificates / f".{name}.{os.getpid()}"
-        aside.write_bytes((made / source).read_bytes())
-        aside.replace(target)
+        write_atomically(certificates / name, (made / source).read_text())
 
 
 def _seaweedfs(test_env: RealEnvironment) -> Service:
@@ -149,9 +146,7 @@ def _write_seaweedfs_keys(test_env: RealEnvironment) -> None:
     for folder in ("data", "log"):  # it refuses to make its own
         (target.parent / folder).mkdir(parents=True, exist_ok=True)
     identities = [{"name": "root", "credentials": [keys], "actions": actions}]
-    aside = target.with_name(f"{target.name}.{os.getpid()}")
-    aside.write_text(json.dumps({"identities": identities}))
-    aside.replace(target)
+    write_atomically(target, json.dumps({"identities": identities}))
 
 
 def _port_from_end(test_env: RealEnvironment, position: int) -> int:

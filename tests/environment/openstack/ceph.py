@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from tests.environment import namespace
 from tests.environment.commands import CommandFailed, run
+from tests.environment.files import write_atomically
 from tests.environment.openstack.databases import answers
 from tests.environment.openstack.template import render
 from tests.environment.part import Environment, Part
@@ -227,9 +228,7 @@ def _keep_daemon_keyring(test_env: RealEnvironment, name: str, path: Path) -> No
     if path.exists():
         return
     path.parent.mkdir(exist_ok=True)
-    aside = path.with_name(f"{path.name}.{uuid.uuid4()}")  # several tests may start radosgw at once
-    aside.write_text(_keyring(test_env, name, "allow *", "allow *", "mgr", "allow *"))
-    aside.rename(path)
+    write_atomically(path, _keyring(test_env, name, "allow *", "allow *", "mgr", "allow *"))
 
 
 def _monitor_addresses(test_env: RealEnvironment) -> str:

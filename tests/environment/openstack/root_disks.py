@@ -3,6 +3,8 @@
 from enum import Enum
 from pathlib import Path
 
+from tests.environment.files import write_atomically
+
 
 class Snapshot(Enum):
     """What the compute driver does when it is asked for an image."""
@@ -38,6 +40,4 @@ class RootDisk:
 
     @snapshot.setter
     def snapshot(self, chosen: Snapshot) -> None:
-        aside = self.folder / "snapshot.new"
-        aside.write_text(chosen.value)
-        aside.replace(self.folder / "snapshot")
+        write_atomically(self.folder / "snapshot", chosen.value)

@@ -4,11 +4,11 @@ Each step skips what exists already, so an interrupted `up` can be repeated.
 """
 
 import json
-import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.environment.commands import run
+from tests.environment.files import PRIVATE, write_atomically
 from tests.environment.openstack.rest import RestClient
 from tests.environment.openstack.services import service_environment
 
@@ -47,11 +47,7 @@ def identity(site: OpenStackSite) -> None:
     _service_users(site)
     _catalog(site)
     credentials = {name: _project(site, name) for name in PROJECTS[site.letter]}
-    path = site.folder / CREDENTIALS
-    aside = path.with_name(f"{path.name}.new")
-    aside.touch(mode=0o600)
-    aside.write_text(json.dumps(credentials, indent=1))
-    os.replace(aside, path)
+    write_atomically(site.folder / CREDENTIALS, json.dumps(credentials, indent=1), PRIVATE)
 
 
 def volume_types(site: OpenStackSite) -> None:
@@ -116,10 +112,7 @@ def write_clouds(sites: list[OpenStackSite], path: Path, own_project: str | None
             },
             **_common(site),
         }
-    aside = path.with_name(f"{path.name}.new")
-    aside.touch(mode=0o600)
-    aside.write_text(json.dumps({"clouds": clouds}, indent=2) + "\n")
-    os.replace(aside, path)
+    write_atomically(path, json.dumps({"clouds": clouds}, indent=2) + "\n", PRIVATE)
 
 
 def _common(site: OpenStackSite) -> dict[str, Any]:

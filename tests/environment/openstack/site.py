@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from tests.environment.files import write_atomically
 from tests.environment.openstack import ceph, databases, installation, schemas, seed, volumes
 from tests.environment.openstack.cinder_state import fresh_service, has_pools
 from tests.environment.openstack.rest import RestClient, status_of
@@ -221,9 +222,7 @@ class OpenStackSite:
 
     def _keep_options(self, every: dict[str, Any], service: str, restart: bool) -> None:
         self.service_names(service)
-        aside = self.folder / "options.json.new"
-        aside.write_text(json.dumps(every, indent=1))
-        os.replace(aside, self.folder / "options.json")
+        write_atomically(self.folder / "options.json", json.dumps(every, indent=1))
         self._render(service)
         if restart:
             self.restart(service)

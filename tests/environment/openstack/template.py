@@ -1,8 +1,9 @@
 """Replaces the @NAMES@ in a template of a settings file."""
 
-import os
 import re
 from pathlib import Path
+
+from tests.environment.files import write_atomically
 
 TEMPLATES = Path(__file__).with_name("templates")
 
@@ -12,6 +13,4 @@ def render(template: str, target: Path, appended: str = "", **values: object) ->
     text = (TEMPLATES / template).read_text()
     filled = re.sub(r"@([A-Z0-9_]+)@", lambda match: str(values[match.group(1)]), text)
     target.parent.mkdir(parents=True, exist_ok=True)
-    aside = target.with_name(f"{target.name}.new")
-    aside.write_text(filled + appended)
-    os.replace(aside, target)
+    write_atomically(target, filled + appended)
