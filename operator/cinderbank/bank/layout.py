@@ -167,6 +167,12 @@ def journal(site: str, backup_id: str, attempt: int, first_index: int) -> str:
     return journal_prefix(site, backup_id) + _object_suffix(attempt, first_index)
 
 
+def attempt_reservation(site: str, backup_id: str, attempt: int) -> str:
+    """Return the key that reserves an attempt number. Readers of the journal never get that far, and deletions of the
+    journal include it."""
+    return journal(site, backup_id, attempt, MAX_CHUNK_INDEX)
+
+
 def backups_prefix(site: str, volume_id: str | None = None) -> str:
     """Return the prefix of manifests, index parts and stamps, of all volumes or of one."""
     return folder(site, "backups") + ("" if volume_id is None else f"{_valid_volume_id(volume_id)}/")

@@ -135,7 +135,7 @@ class Step(ABC):
         if not self.intent:
             return state
         if self.intent == intents.TRANSFER:
-            # Counted before the start, because two attempts must never write under the same number.
+            # Counted before the start, so that the next job knows that an earlier one may have written.
             state = replace(state, transfer_attempt=state.transfer_attempt + 1)
         return intents.mark_begun(state, self.intent, now, creates=self.durable)
 

@@ -4,6 +4,7 @@ from functools import partial
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.attempts import reserve_attempt
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
@@ -35,7 +36,7 @@ def run_backup(
     """Copy the image or the device into the bank and return the content hash. The intent must exist already.
 
     Each attempt reads the whole volume (with Ceph, it may skip unchanged chunks), and sends only chunks that neither
-    the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. Nothing is stored
+    the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. No data is stored
     before status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager`
     returns the key of an encrypted volume. Raises DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others),
     SourceGone (SessionBroken), Forbidden (objects of another site), Unsupported (an unsupported kind of image), and
@@ -52,6 +53,8 @@ def run_backup(
     keys, store = bank.writing_keys(), bank.store
     session, volume_id = SessionRef(transfer.site, transfer.backup_id), transfer.source.id
     transport = open_transport(transfer.image, glance, key_manager, extended=transfer.extended)
+    attempt = reserve_attempt(store, session, transfer.attempt)
+    # Only after the reservation: a process that has finished has freed its number, but its objects must stay as they are.
     manifest = existing_manifest(store, session, volume_id, keys)
     if manifest is not None:
         _accept_existing_manifest(transfer, transport, manifest, meter, keys)
@@ -65,7 +68,7 @@ def run_backup(
         geometry: Geometry,
         default: TransferLimits | None,
     ) -> BackupAttempt:
-        return BackupAttempt(bank, backup, source, transfer.attempt, intent, geometry, keys, meter, limits or default)
+        return BackupAttempt(bank, backup, source, attempt, intent, geometry, keys, meter, limits or default)
 
     manifest = transport.back_up(_initial_description(transfer), geometry, keys, begin)
     # Deleted only now: an attempt that finds the manifest needs no journal any more.
