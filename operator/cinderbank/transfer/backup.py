@@ -9,7 +9,7 @@ from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.parallel import run_in_background
@@ -36,11 +36,11 @@ def run_backup(
     """Copy the image or the device into the bank and return the content hash. The intent must exist already.
 
     Each attempt reads the whole volume (with Ceph, it may skip unchanged chunks), and sends only chunks that neither
-    the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. No data is stored
+    the pinned base nor an earlier attempt has stored. Idempotent: an existing manifest is accepted. Nothing is stored
     before status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager`
     returns the key of an encrypted volume. Raises DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others),
-    SourceGone (SessionBroken), Forbidden (objects of another site), Unsupported (an unsupported kind of image), and
-    what bank and Glance raise.
+    SourceGone (SessionBroken), Conflict (another process has just finished), Forbidden (objects of another site),
+    Unsupported (an unsupported kind of image), and what bank and Glance raise.
     """
     with run_in_background(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as intent_future:
         bank.open()
@@ -53,8 +53,6 @@ def run_backup(
     keys, store = bank.writing_keys(), bank.store
     session, volume_id = SessionRef(transfer.site, transfer.backup_id), transfer.source.id
     transport = open_transport(transfer.image, glance, key_manager, extended=transfer.extended)
-    attempt = reserve_attempt(store, session, transfer.attempt)
-    # Only after the reservation: a process that has finished has freed its number, but its objects must stay as they are.
     manifest = existing_manifest(store, session, volume_id, keys)
     if manifest is not None:
         _accept_existing_manifest(transfer, transport, manifest, meter, keys)
@@ -68,6 +66,7 @@ def run_backup(
         geometry: Geometry,
         default: TransferLimits | None,
     ) -> BackupAttempt:
+        attempt = reserve_attempt(store, CommitKey(*session, volume_id), transfer.attempt)
         return BackupAttempt(bank, backup, source, attempt, intent, geometry, keys, meter, limits or default)
 
     manifest = transport.back_up(_initial_description(transfer), geometry, keys, begin)

@@ -306,11 +306,7 @@ class BackupWriter:
         return [number for number, size in zip(unlisted, sizes, strict=True) if size is None]
 
     def _require_intent(self) -> None:
-        key = layout.intent(*self.session)
-        if not state.is_running(self._store, layout.CommitKey(*self.session, self._volume_id)):
-            raise SourceGone(
-                f"session {self.session.backup_id} has ended: {key} does not exist any more", reason="SessionBroken"
-            )
+        state.require_running(self._store, layout.CommitKey(*self.session, self._volume_id))
 
 
 def _list_objects(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:

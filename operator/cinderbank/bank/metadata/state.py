@@ -151,6 +151,13 @@ def is_running(store: ObjectStore, key: CommitKey) -> bool:
     return store.head(layout.intent(*key.session)) is not None
 
 
+def require_running(store: ObjectStore, key: CommitKey) -> None:
+    """Raise SourceGone (SessionBroken) unless the session has an intent that is not closed."""
+    if not is_running(store, key):
+        intent = layout.intent(*key.session)
+        raise SourceGone(f"session {key.backup_id} has ended: {intent} does not exist any more", reason="SessionBroken")
+
+
 def read_tombstone(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None:
     key = layout.tombstone(site, backup_id)
     body = store.get(key, MAX_CONTROL_BYTES)
