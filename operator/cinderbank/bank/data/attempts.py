@@ -17,7 +17,7 @@ RESERVATION_NAME = "cinderbank-attempt"
 def reserve_attempt(store: ObjectStore, backup: CommitKey, lowest: int) -> int:
     """Reserve and return the first attempt number from `lowest` on that no other process has used.
 
-    Raises Conflict if another process has written the manifest, which the next attempt accepts, and SourceGone
+    Raises Conflict if another process has written the manifest, which can then be committed, and SourceGone
     (SessionBroken) if the session has ended or has no free number.
     """
     number = _take_free_number(store, backup.session, lowest)
