@@ -112,7 +112,8 @@ patches exceed half of their size.
 ## Request overhead of S3 Object Lock
 
 A volume of {chunks} chunks has {count} daily backups in MinIO with `lock: {{mode: Compliance, days: 30}}`. Each day, 10 chunks
-change. The backups within 10 days form a *generation*, whose locks expire together.
+change, and a thirtieth is [read back](reference/verification.md#read-back). The backups within 10 days form a *generation*,
+whose locks expire together.
 The highest number of retention requests for one object in one generation is **{most}**.
 
 {nights}
