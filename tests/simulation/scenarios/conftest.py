@@ -44,7 +44,12 @@ class RunnerProcess:
         self.child = None
 
 
-@pytest.fixture(scope="module")
+def scope_of_runner(fixture_name, config):
+    """All modules share the imports of one process, unless the lines and the time of each module are being measured."""
+    return "module" if config.pluginmanager.has_plugin("tests.measure.plugin") else "session"
+
+
+@pytest.fixture(scope=scope_of_runner)
 def runner_process():
     process = RunnerProcess()
     yield process
