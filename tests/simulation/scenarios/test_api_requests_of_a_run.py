@@ -3,6 +3,8 @@
 import itertools
 from collections import Counter
 
+import pytest
+
 from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path, persistent_volume_path, secret_path
@@ -144,6 +146,7 @@ def test_a_restore_writes_its_plan_with_its_first_intent(site):
     assert site.reason(RESTORE, "team", "back") == "WaitingForClaim"
 
 
+@pytest.mark.sweep
 def test_a_restart_after_any_reconciliation_loses_nothing(site):
     """Each backup has one restart, a reconciliation later than that of the one before."""
     for number in itertools.count(1):
@@ -159,6 +162,7 @@ def test_a_restart_after_any_reconciliation_loses_nothing(site):
     assert number > 12
 
 
+@pytest.mark.sweep
 def test_a_restart_after_any_reconciliation_keeps_one_reservation(site):
     """The same for restores, through Glance."""
     [backup] = site.all(BACKUP)

@@ -70,6 +70,7 @@ def _blocks(page, heading):
     return [dedent(each) for each in re.findall(r"^ *```(?:ba)?sh\n(.*?)^ *```$", section, re.MULTILINE | re.DOTALL)]
 
 
+@pytest.mark.sweep
 def test_served_and_unserved_banks_are_listed_and_measured(site):
     with _buckets(site):
         header, *rows = site.admin("bank list -A").out.splitlines()
@@ -107,6 +108,7 @@ def test_the_own_bank_of_a_team_is_never_opened(site):
         assert not other.requests
 
 
+@pytest.mark.sweep
 def test_a_check_goes_on_after_a_failure_and_finds_vanished_backups(site):
     with _buckets(site):
         site.edit(PARENT, "", policy={"exclude": {"matchLabels": {"backup": "none"}}})
@@ -142,6 +144,7 @@ def test_the_key_of_all_banks_is_rotated_as_in_the_manual(site):
             assert bank["retired"] == [old_id] and all(each["opened"] for each in bank["dataKeys"]), bank
 
 
+@pytest.mark.sweep
 def test_all_banks_are_copied_into_another_cluster_bank(site):
     with _buckets(site) as s3:
         site.install("offsite", bank={"s3": {"bucket": "second", "endpoint": s3.url}}, policy=None)

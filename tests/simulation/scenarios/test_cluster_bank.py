@@ -83,6 +83,7 @@ def test_an_idle_cluster_bank_only_renews_its_check_time(site):
     assert (status, [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]) == before
 
 
+@pytest.mark.sweep
 def test_a_team_restores_and_rolls_back_without_naming_a_bank(site):
     site.volume("team", "data").content = "damaged"
     _restore(site, "copy")

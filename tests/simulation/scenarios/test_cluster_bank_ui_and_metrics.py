@@ -38,6 +38,7 @@ def _confirm(site, mutation, /, **request):
     return plan
 
 
+@pytest.mark.sweep
 def test_a_team_backs_up_restores_and_rolls_back(site):
     [first] = _backups(site)
     site.volume("team", "data").content = "a mistake"

@@ -3,6 +3,8 @@
 import json
 from functools import partial
 
+import pytest
+
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
@@ -44,6 +46,7 @@ def _fails_and_heals(shop, harm, **spec):
     return failed
 
 
+@pytest.mark.sweep
 def test_a_drill_reports_a_flipped_bit(shop):
     drill = _fails_and_heals(shop, lambda store, key: store.flip(key, 8 * len(store.objects[key]) - 1), drill=True)
     assert (drill.holds("Verified"), drill.condition("Verified").reason) == (False, "DataCorrupt")

@@ -62,6 +62,7 @@ def _assert_clones(site, old, text):
     return volumes
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
     assert "--delta-from" in site.runs(*ROLLBACK, "--delta-from=wal", code=64).text
@@ -77,6 +78,7 @@ def test_a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old
     assert _mounted(site) == first and len(site.cloud.volumes) == 6
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
     site.faults.fail_next("clone_volume", Conflict("it is detaching"))
@@ -90,6 +92,7 @@ def test_a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old)
     assert _assert_clones(site, old, "fourth") == standbys and len(site.cloud.volumes) == 4
 
 
+@pytest.mark.sweep
 @_with_direct_clones
 def test_a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
     def unreadable(request):
@@ -115,6 +118,7 @@ def test_a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
         in_fork(partial(check, why, cause))
 
 
+@pytest.mark.sweep
 @_with_direct_clones
 def test_a_fallback_after_the_plan_is_printed(shop, site, old):
     site.cloud.turn_out("volume", "error")
@@ -122,6 +126,7 @@ def test_a_fallback_after_the_plan_is_printed(shop, site, old):
     assert [each.content for each in _mounted(site)] == _data("third")
 
 
+@pytest.mark.sweep
 @_with_direct_clones
 def test_a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, site, old):
     site.cloud.clone_seconds = 15 * MINUTE
@@ -152,6 +157,7 @@ def _is_flattening(site):
     return any(map(site.cloud.is_being_flattened, site.cloud.volumes.values()))
 
 
+@pytest.mark.sweep
 @_with_snapshots
 def test_a_rollback_and_its_undo_do_not_wait_for_the_flattening(shop, site, old):
     site.cloud.flatten_seconds = 20 * MINUTE
@@ -175,6 +181,7 @@ def test_a_rollback_needs_no_more_quota_than_its_volumes(shop, site, old):
     assert site.cloud.snapshots_made and not site.cloud.snapshots and not site.cloud.over_quota
 
 
+@pytest.mark.sweep
 @_with_snapshots
 def test_a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old):
     site.cloud.flatten_seconds = 12 * MINUTE
@@ -226,6 +233,7 @@ def test_a_standby_reports_a_snapshot_that_keeps_becoming_available(shop, site, 
     assert site.standby.holds("CleanedUp") and not site.cloud.snapshots
 
 
+@pytest.mark.sweep
 @_with_snapshots
 def test_a_restore_as_is_is_cleaned_up_only_after_the_flattening(shop, site, old):
     def cleaned_up():

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from string import Template
 
+import pytest
 import yaml
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
@@ -68,6 +69,7 @@ def _chunks(site, namespace):
     return [key for key in site.stores["bucket"].objects if f"/{namespace}/" in key and "/chunks/" in key]
 
 
+@pytest.mark.sweep
 def test_a_pause_stops_all_policies_and_its_end_makes_up_for_them(site):
     pause, _, resume = _blocks("policies.md", "Pause all backups for maintenance")
     selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}

@@ -90,6 +90,7 @@ def test_both_overviews_show_the_divergence_until_the_failback(shop):
     assert _problems_of_banks(other) == _problems_of_banks(shop.site) == []
 
 
+@pytest.mark.sweep
 def test_the_final_backup_selects_pvcs_by_label(shop):
     def backups():
         return {it["metadata"]["name"]: it["spec"] for it in shop.site.all("VolumeBackup")}
@@ -103,6 +104,7 @@ def test_the_final_backup_selects_pvcs_by_label(shop):
     assert len({it["tags"][BATCH_TAG] for it in new}) == 1
 
 
+@pytest.mark.sweep
 def test_a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
     _diverge(shop)
     shop.lose_the_cluster()
@@ -148,6 +150,7 @@ def _protected(other, *words):
     return sorted(raw["metadata"]["name"] for raw in other.all("VolumeBackupPolicy"))
 
 
+@pytest.mark.sweep
 def test_one_command_protects_b(shop):
     with _after_the_runbook(shop) as other:
         assert (

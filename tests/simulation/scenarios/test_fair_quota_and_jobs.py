@@ -250,6 +250,7 @@ def _let_shop_wait_for_a_hook(site, **commands):
     assert site.reason(BACKUP, "shop", "now-0") == "WaitingForQuota"
 
 
+@pytest.mark.sweep
 def test_a_slow_hook_yields_and_freezes_again_across_restarts(site):
     _let_shop_wait_for_a_hook(site, before=f"sleep {7 * MINUTE}", after="sleep 5")
     _pass_minutes(site, 4)

@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import object_path
 from tests.simulation.support.clock import MINUTE
@@ -30,6 +32,7 @@ def _change_policy(shop, name, **spec):
     shop.site.run(MINUTE)
 
 
+@pytest.mark.sweep
 def test_each_name_of_a_volume_finds_the_hooks(shop):
     volume = shop.team.disks["wal"].volume
     for name in (volume.id, volume.name, f"any --set source.volumeName={volume.name}"):

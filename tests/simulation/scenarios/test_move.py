@@ -98,6 +98,7 @@ def _kill():
     raise Killed
 
 
+@pytest.mark.sweep
 def test_a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
     a, b = sites.a, sites.b
     old = a.data()
@@ -134,6 +135,7 @@ def test_a_cluster_comes_back_in_two_steps_and_fails_over_again(sites):
     _has_moved(sites, "team")
 
 
+@pytest.mark.sweep
 def test_a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(sites):
     a, b = sites.a, sites.b
     b.plane.enlarge("team", "data", "1500Mi")
@@ -152,6 +154,7 @@ def test_a_move_brings_requests_and_retain_and_the_team_makes_the_next_backup(si
     assert "TeamPolicyLate" not in str(a.get("VolumeBackupPolicy", "team")["status"])
 
 
+@pytest.mark.sweep
 def test_after_a_resume_the_team_has_one_objective_to_back_up_with_its_hooks(sites):
     a = sites.a
     sites.run(3 * DAY, may_doze=True)
@@ -215,6 +218,7 @@ def test_the_plan_finds_obstacles_before_the_downtime(sites):
         in_fork(partial(check, *case))
 
 
+@pytest.mark.sweep
 def test_a_pvc_that_a_scale_down_has_deleted_is_not_left_behind_unasked(sites):
     b = sites.b
     b.kube.merge_patch(DB, {"spec": {"volumeClaimTemplates": [{"metadata": {"name": "cache"}}]}})
@@ -242,6 +246,7 @@ def _add_queue(sites, namespace):
     sites.runs(f"backup --pvc data-queue-0 -n {namespace} --context b --wait")
 
 
+@pytest.mark.sweep
 def test_a_namespace_whose_last_pvc_a_scale_down_has_deleted_is_not_left_behind_unasked(sites):
     _add_queue(sites, "mail")
     sites.b.kube.remove(pvc_path("mail", "data-queue-0"))
@@ -295,6 +300,7 @@ def test_only_an_option_leaves_a_pvc_out(sites):
     _changes_nothing(sites, words, "already moved", code=0)
 
 
+@pytest.mark.sweep
 def test_the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
     live = sites.b.data()
     wrong = "move --from a --to b -n team --yes"
@@ -308,6 +314,7 @@ def test_the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
     _changes_nothing(sites, wrong, "direction may be wrong")
 
 
+@pytest.mark.sweep
 def test_a_stale_backup_of_the_lost_site_needs_the_override(sites):
     sites.runs("resume -n shop --context a")
     sites.back_up(sites.a)
@@ -447,6 +454,7 @@ def test_a_namespace_moves_with_its_own_bank(sites):
     _has_moved(sites, "wiki")
 
 
+@pytest.mark.sweep
 def test_the_target_takes_a_standby_or_clones(sites):
     a = sites.a
     a.use_ceph()
@@ -518,6 +526,7 @@ def test_a_refused_last_step_keeps_the_reserved_volumes(sites):
     assert len(sites.a.restores()) == 1
 
 
+@pytest.mark.sweep
 def test_a_disaster_right_after_the_move_restores_the_final_backups(sites):
     a, b = sites.a, sites.b
     expected = b.data()
@@ -644,6 +653,7 @@ def _unfinished_moves(sites, site):
     return commands
 
 
+@pytest.mark.sweep
 def test_an_unfinished_move_is_a_problem_at_both_sites(sites):
     a, b = sites.a, sites.b
     sites.when(b.final_backups, _kill)

@@ -27,6 +27,7 @@ def _is_moved_once(sites, *namespaces):
     assert len(sites.b.final_backups()) == len(sites.a.restores()) == 2 * len(namespaces)
 
 
+@pytest.mark.sweep
 def test_a_short_outage_of_cinder_after_the_final_backup_is_waited_out(sites):
     sites.when(lambda: _has_final_backups(sites), lambda: cinder_is_down(sites.a, 20))
     assert sites.runs(TEAM).text.count("for the end of an outage: Cinder answers 503") == 1
@@ -66,6 +67,7 @@ def test_each_of_two_outages_in_a_row_is_waited_out(sites):
     _is_moved_once(sites, "team")
 
 
+@pytest.mark.sweep
 def test_an_outage_while_a_reserved_volume_is_bound_is_waited_out(sites):
     a = sites.a
     a.exact_seconds = HOUR

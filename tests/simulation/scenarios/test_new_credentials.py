@@ -1,5 +1,7 @@
 """Scenarios in which a backup has waited for long, and continues within a minute of new credentials."""
 
+import pytest
+
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.paths import object_path, secret_path
 from tests.simulation.scenarios.test_read_only_banks_and_hung_volumes import BACKUP, ShopWithManualRuns
@@ -48,6 +50,7 @@ def _refusing(shop, client, verb, secret, error):
     return repair
 
 
+@pytest.mark.sweep
 def test_the_secret_of_the_cloud_is_back(shop):
     _continues_after(shop, _without(shop, "openstack"))
 

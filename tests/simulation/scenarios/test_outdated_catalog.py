@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path
 from tests.simulation.scenarios.test_policy_commands import SiteWithPolicy
@@ -24,6 +26,7 @@ def _points(scene):
     return {each["spec"]["backupID"] for each in found if each["spec"]["bankRef"]["name"] == "main"}
 
 
+@pytest.mark.sweep
 def test_a_plan_has_what_the_bank_has_now(scene):
     backup_id = _backup_without_object(scene)
     assert mentions(scene.runs("get volumes"), "catalog", "bank/main", "ago") and backup_id not in _points(scene)
@@ -77,6 +80,7 @@ def test_retention_removes_recovery_points_without_a_sync(scene):
     assert len(_points(scene)) == 2
 
 
+@pytest.mark.sweep
 def test_lists_show_which_volume_is_the_restored_one(scene):
     old = scene.team.disks["files"].volume.id
     scene.runs("backup files --wait")

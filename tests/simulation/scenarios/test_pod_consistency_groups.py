@@ -138,12 +138,14 @@ def _watch_pod_lists(site, error=None):
     return requests
 
 
+@pytest.mark.sweep
 def test_one_failed_backup_does_not_mix_the_days_of_a_pod(site):
     _back_up(site, "second", failing="wal")
     assert _reasons(site, "Banked") == {"data": "Committed", "wal": "DataCorrupt", "files": "Committed"}
     assert _restored(site, *(each for each in RUNBOOK if each != "--same-run")) == ["first", "first", "second"]
 
 
+@pytest.mark.sweep
 def test_the_runbook_refuses_to_mix_a_pod_and_restores_the_rest(site):
     for day in ("second", "third", "fourth"):
         _back_up(site, day, failing="wal")
@@ -264,6 +266,7 @@ def test_the_default_policy_continues_the_group_of_a_late_team(site):
     assert _restored(site)[:2] == ["second", "second"]
 
 
+@pytest.mark.sweep
 def test_several_volumes_are_consistent_only_if_a_hook_holds_them(site):
     def consistent_with(*hooks):
         tags = []
@@ -300,6 +303,7 @@ def test_a_failed_thaw_is_reported_before_unheld_writes(site):
     assert {*_reasons(site, "Consistent", "db").values()} == {"ThawFailed"}
 
 
+@pytest.mark.sweep
 def test_a_drill_and_the_table_show_that_a_group_is_held_back(site):
     _back_up(site, "second", failing="wal")
 

@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import object_path, pvc_path
 from tests.simulation.support.clock import MINUTE
@@ -80,6 +82,7 @@ def test_a_policy_names_the_chart_value_that_it_needs(scene):
     assert "persistentVolumes=true" in said and "`member`" not in said, said
 
 
+@pytest.mark.sweep
 def test_describe_shows_the_backups_that_no_rule_covers(scene):
     assert "VolumesNotSelected" not in scene.runs("describe policy/db")
     for option in ("", "--undo"):

@@ -1,5 +1,7 @@
 """Scenarios of PVCs that are populated from a policy after their Pod has changed: `data`, `wal` and `index`."""
 
+import pytest
+
 from cinderbank.kube.paths import pvc_path
 from tests.simulation.scenarios.test_pod_consistency_groups import POLICY, _back_up, _start_pod, _stop_pods
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import RecoveryCluster
@@ -33,6 +35,7 @@ def _populate(site, *names, policy="cluster"):
     return [site.plane.volume_of(name) and site.volume("team", name).content for name in names]
 
 
+@pytest.mark.sweep
 def test_a_member_that_has_left_keeps_its_own_run(site):
     _start_pod(site, "db-a", *PVCS)
     _back_up(site, "second")
@@ -60,6 +63,7 @@ def test_a_member_that_cannot_see_its_group_leaves_the_rest_pending(site):
     assert _populate(site, "data", "wal") == [None, "second"]
 
 
+@pytest.mark.sweep
 def test_a_corrected_time_is_not_held_back_by_the_other_members(site):
     _start_pod(site, "db-a", "data", "wal")
     _back_up(site, "second")

@@ -82,6 +82,7 @@ def _conditions(site, kind, name="cluster"):
     return str(site.get(kind, "team", name)["status"]["conditions"])
 
 
+@pytest.mark.sweep
 def test_a_pvc_whose_policy_writes_elsewhere_is_also_backed_up_here(site):
     _add_own_bank(site)
     site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "30 */2 * * *"})
@@ -105,6 +106,7 @@ def test_the_group_of_a_policy_that_writes_elsewhere_stays_a_group(site):
     assert _listed(site) == {"data": "BackupsFailed", "log": "BackupsFailed"}, site.summary
 
 
+@pytest.mark.sweep
 def test_a_member_is_protected_only_by_the_last_complete_run_of_its_group(site):
     _share_a_pod(site)
     _fail_backups_of(site, "log")
@@ -137,6 +139,7 @@ def test_a_manual_set_that_holds_a_pvc_back_ends_its_protection(site):
     assert _listed(site).keys() == {"data", "log", "files"}, site.summary
 
 
+@pytest.mark.sweep
 def test_a_chunk_that_a_drill_misses_ends_the_protection_until_the_next_backup(site):
     site.back_up_all()
     first, second = _backups_of(site, "data")

@@ -111,6 +111,7 @@ def _fail_team_backups_of(site, pvc):
     site.jobs["transfer"].failure_of = failure_of
 
 
+@pytest.mark.sweep
 def test_a_backup_of_another_pvc_neither_counts_nor_displaces_one(site):
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}})
     real = {each["metadata"]["name"] for each in site.all(BACKUP)}
@@ -167,6 +168,7 @@ def test_backups_in_a_bank_of_the_team_protect_nothing(site):
     assert _runs(site, "db") and _listed(site) == {"data": "NoPolicy", "log": "NoPolicy"}, site.summary
 
 
+@pytest.mark.sweep
 def test_the_default_policy_stands_in_for_a_whole_group_until_the_teams_policy_recovers(site):
     site.add_pvc("team", "cache", "pages", {"backup": "no"})
     site.create(POLICY, "team", "db", _with_hooks(site))

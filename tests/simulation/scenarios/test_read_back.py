@@ -45,6 +45,7 @@ def _check(site, namespace):
     return intact.status, intact.message
 
 
+@pytest.mark.sweep
 def test_a_rotten_chunk_does_not_spoil_all_later_backups(site):
     _flip_a_bit(site)
     _pass_a_month(site)

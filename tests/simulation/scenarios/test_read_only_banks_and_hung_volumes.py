@@ -107,6 +107,7 @@ class ShopWithManualRuns:
 # Banks that accept no backups.
 
 
+@pytest.mark.sweep
 def test_backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
     shop.make_read_only()
     shop.back_up_in_every_way()
@@ -164,10 +165,12 @@ def test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride
     assert reconciliations > 50
 
 
+@pytest.mark.sweep
 def test_a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
     test_a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=9)
 
 
+@pytest.mark.sweep
 def test_a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     shop.trigger("nightly")
     shop.site.run(5 * MINUTE)
@@ -286,6 +289,7 @@ def test_what_has_created_nothing_is_canceled_and_deleted_in_some_troubles(shop)
 # Volumes that hang.
 
 
+@pytest.mark.sweep
 def test_snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
     """The project has a quota of ten snapshots, and Cinder deletes none that is still being created."""
     sick = [shop.cloud.add_volume(shop.cloud.new_id("volume"), metadata={"backup": "nightly"}).id for _ in range(4)]

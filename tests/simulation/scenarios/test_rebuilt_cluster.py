@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
@@ -67,6 +69,7 @@ class RebuildableSite:
         self.run(5 * MINUTE)
 
 
+@pytest.mark.sweep
 def test_policies_adopt(scene):
     apps = ("db", "web", "nightly")
     for app in apps:
@@ -145,6 +148,7 @@ def test_a_backup_from_git_stands_for_the_old_one(scene):
     assert [each.id for each in scene.team.stored(disk)] == [old_id]
 
 
+@pytest.mark.sweep
 def test_a_dated_backup_takes_no_later_snapshot(scene):
     scene.change("VolumeBackupPolicy", "db", retention={"keepLast": 1})
 
@@ -176,6 +180,7 @@ def test_a_dated_backup_takes_no_later_snapshot(scene):
         assert (scene.backup(name).status.phase, scene.backup(name).condition("Ready").reason) == ("Failed", reason)
 
 
+@pytest.mark.sweep
 def test_an_adopted_backup_that_is_damaged_is_never_ready(scene):
     scene.run(DAY)
     damaged = events.damage_a_backup_and_check(scene.life)
@@ -188,6 +193,7 @@ def test_an_adopted_backup_that_is_damaged_is_never_ready(scene):
     assert scene.backup("old").status.adopted and scene.backup("old").condition("Ready").reason == "BackupDamaged"
 
 
+@pytest.mark.sweep
 def test_commands_schedule_and_delete(scene):
     def runs(words, code=0):
         done = scene.site.command(*words.split())

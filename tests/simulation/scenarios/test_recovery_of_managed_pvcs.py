@@ -115,6 +115,7 @@ class SiteWithManagedPvcs:
 prepare = SiteWithManagedPvcs
 
 
+@pytest.mark.sweep
 def test_only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     created = {"pg-1": CNPG, "pg-x7kq": RANDOM_NAMES, "data-kafka-0": {"labels": {MANAGED_BY: "kafka-operator"}}}
     reserved = {"files": HELM, "pg-scratch": CNPG | _owned("v1", "Pod"), "data-pg-0": _owned("apps/v1", "StatefulSet")}
@@ -133,6 +134,7 @@ def test_only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     assert [scene.volume(name).content for name in reserved] == [*reserved]
 
 
+@pytest.mark.sweep
 def test_an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
     scene.store_tags(without=RECORD)
     created = {"pg-1": CNPG, "pg-x7kq": RANDOM_NAMES}

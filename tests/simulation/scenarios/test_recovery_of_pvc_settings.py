@@ -60,6 +60,7 @@ def _reserved_volume(site):
     return found
 
 
+@pytest.mark.sweep
 def test_a_recovery_gives_back_each_reclaim_policy(site):
     _recover(site)
     site.add_pvc("team", "config", **CONFIG)
@@ -157,6 +158,7 @@ def test_a_repeated_extension_is_not_failed_by_the_old_quota(site):
     assert "The operator tries again at" in text and "has 100 GiB" in text
 
 
+@pytest.mark.sweep
 def test_a_pvc_that_grows_starts_one_run(site):
     def sizes():
         backups = (it["status"] for it in site.all("VolumeBackup") if it["metadata"]["namespace"] == "team")

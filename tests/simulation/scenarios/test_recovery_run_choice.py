@@ -7,6 +7,8 @@ import shlex
 from datetime import timedelta
 from functools import partial
 
+import pytest
+
 from cinderbank import lineage
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
@@ -73,6 +75,7 @@ def _rehearse(shop):
     return site
 
 
+@pytest.mark.sweep
 def test_a_site_is_lost_during_a_run(shop):
     site = RecoverySite(shop.team, "Ceph")
     _run(site, "standby --all-pvcs --wait")
@@ -83,6 +86,7 @@ def test_a_site_is_lost_during_a_run(shop):
     assert site.start_application() == ["data-db-0 second", "wal second"]
 
 
+@pytest.mark.sweep
 def test_every_way_to_name_a_group_gives_one_run(shop):
     _back_up(shop, "third", "wal")
     _back_up(shop, "third", "web-data", policy="web")
@@ -96,6 +100,7 @@ def test_every_way_to_name_a_group_gives_one_run(shop):
     assert data == {"web-root": "third"} and mentions(warnings, "web-data", "consistency group")
 
 
+@pytest.mark.sweep
 def test_an_automatic_set_goes_back_only_on_request_and_not_far(shop):
     _configure(shop, "nightly", retention=dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1})
     _back_up(shop, "third", policy="nightly")
@@ -112,6 +117,7 @@ def test_an_automatic_set_goes_back_only_on_request_and_not_far(shop):
     assert data == {"files": "fifth", "mail": "third"} and "different runs" in warnings
 
 
+@pytest.mark.sweep
 def test_the_user_chooses_if_the_complete_run_is_old(shop):
     _back_up(shop, "third", "wal", runs=3)
     site = RecoverySite(shop.team, "Ceph")
@@ -130,6 +136,7 @@ def test_the_user_chooses_if_the_complete_run_is_old(shop):
     assert _data(site) == ["second", "second"]
 
 
+@pytest.mark.sweep
 def test_a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
     _configure(shop, "db", template={"spec": {"hooks": None}})
     shop.site.clock.advance(48 * 60 * MINUTE)
@@ -172,6 +179,7 @@ def test_one_backup_command_is_a_run_of_a_group(shop):
     assert _plan(shop, "web-root web-data")[0] == {"web-root": "third", "web-data": "third"}
 
 
+@pytest.mark.sweep
 def test_the_pvcs_of_a_rehearsal_are_not_approved(shop):
     site = _rehearse(shop)
 
@@ -196,6 +204,7 @@ def test_the_pvcs_of_a_rehearsal_are_not_approved(shop):
         in_fork(partial(fail_over, forgotten))
 
 
+@pytest.mark.sweep
 def test_a_rehearsal_is_not_approved_if_the_user_has_to_choose(shop):
     site = _rehearse(shop)
     _back_up(shop, "third", "wal", runs=3)
@@ -249,6 +258,7 @@ def test_as_of_keeps_pvcs_whose_backups_have_expired(shop):
     assert "may begin" in _keep(site)
 
 
+@pytest.mark.sweep
 def test_mixed_volumes_are_approved_only_with_the_option(shop):
     _back_up(shop, "third", "wal")
     site = RecoverySite(shop.team, "Ceph")
@@ -267,6 +277,7 @@ def test_the_rest_of_a_group_waits_for_the_decision_about_a_leftover(shop):
     assert _data(site) == ["second", "second"]
 
 
+@pytest.mark.sweep
 def test_the_first_site_is_lost_again_right_after_a_failback(shop):
     other = OtherSite(shop.team, random.Random(3))
     other.take_over()
@@ -339,6 +350,7 @@ def _create_from_policy(shop, disk):
     shop.kube.create(pvc_path("team"), shop.team._pvc(disk, source))
 
 
+@pytest.mark.sweep
 def test_data_sources_of_a_group_get_one_run(shop):
     def populate(failing, run):
         _back_up(shop, "third", failing)
@@ -357,6 +369,7 @@ def test_data_sources_ignore_the_manual_backup_of_one_member(shop):
     shop.has("second")
 
 
+@pytest.mark.sweep
 def test_data_sources_without_a_recent_run_stay_pending_until_the_printed_command(shop):
     _back_up(shop, "third", "wal", runs=3)
     _populate(shop)

@@ -50,6 +50,7 @@ def _volume_path(site, pvc):
     return persistent_volume_path(name)
 
 
+@pytest.mark.sweep
 def test_the_first_namespace_does_not_wait_for_the_others(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(is_reserved, site.all(RESTORE))))

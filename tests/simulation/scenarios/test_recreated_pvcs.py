@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from cinderbank.kube.paths import pvc_path
 from tests.simulation.scenarios import test_recovery_of_all_namespaces
 from tests.simulation.scenarios.test_recovery_of_all_namespaces import DATA
@@ -22,6 +24,7 @@ def prepare(clock, folder):
     return site
 
 
+@pytest.mark.sweep
 def test_the_runbook_restores_the_last_volume_and_a_rollback_the_earlier_one(site):
     site.fail_over()
     done = site.restore(*RUNBOOK, says=["Attention:", "PVC team/data was created again"])
@@ -50,6 +53,7 @@ def _rebuild_with_empty_volumes(site):
     assert site.summary["pvcs"]["protected"] == 3, site.summary
 
 
+@pytest.mark.sweep
 def test_the_runbook_restores_a_cluster_that_was_rebuilt_under_its_site_name(site):
     _rebuild_with_empty_volumes(site)
     site.fail_over()
@@ -57,6 +61,7 @@ def test_the_runbook_restores_a_cluster_that_was_rebuilt_under_its_site_name(sit
     site.sync(REBUILT)
 
 
+@pytest.mark.sweep
 def test_under_the_same_site_name_the_user_chooses(site):
     _rebuild_with_empty_volumes(site)
     site.fail_over(bank={"site": "site-a"})

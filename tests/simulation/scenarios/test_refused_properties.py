@@ -30,6 +30,7 @@ def prepare(clock, folder):
     return sites
 
 
+@pytest.mark.sweep
 def test_a_restore_does_the_rest_and_fails(sites):
     done = sites.runs(f"restore {AT_A} --pvc data --to-pvc copy --yes --wait -o json", *REFUSED, code=1)
     [problem] = json.loads(done.out)["problems"]

@@ -63,6 +63,7 @@ def _recovered(site):
     return site.volume("team", "data").content
 
 
+@pytest.mark.sweep
 def test_a_run_now_keeps_the_backup_of_last_day(site):
     _run(site, NOW)
     site.run(10 * MINUTE)
@@ -101,6 +102,7 @@ def test_a_new_schedule_and_a_rebuilt_cluster_still_know_the_requested_run(site)
     assert [each["why"] for each in preview if each["name"].endswith("0105000000")] == [["MinGood", "Last"]] * 2
 
 
+@pytest.mark.sweep
 def test_after_a_rollback_the_runbook_does_not_return_the_discarded_data(site):
     _run(site, NOW)
     _roll_back(site, "--pvc data --pvc logs")

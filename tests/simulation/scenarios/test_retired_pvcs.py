@@ -43,6 +43,7 @@ def _fail_over(site, volumes=100):
     site.cloud.quotas[""] = {"volumes": volumes, "snapshots": 100, "gigabytes": 1000}
 
 
+@pytest.mark.sweep
 def test_live_pvcs_of_all_namespaces_get_the_quota(site):
     _fail_over(site, volumes=3)
     site.restore("--yes", "--wait", code=1, says=["Every live PVC has", "--skip-retired"])

@@ -99,6 +99,7 @@ def _shows_nothing_old(site):
     assert not [each for each in site.old_ids | site.old_volumes if each in objects]
 
 
+@pytest.mark.sweep
 def test_the_next_owner_of_a_name_gets_no_data(site):
     site.delete_namespace("team")
     site.clock.advance(60 * DAY)
@@ -400,6 +401,7 @@ def test_all_namespaces_brings_back_only_the_last_owner(site):
     site.sync({("team", "data"): NEW})
 
 
+@pytest.mark.sweep
 def test_the_runbook_at_another_site_restores_the_live_owner(site):
     site.reuse()
     site.back_up_new_team()

@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 
+import pytest
+
 from cinderbank.client.pvc.rollbacks import build_named_restore, with_replace_mode
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.paths import kind_path, pvc_path
@@ -49,6 +51,7 @@ def _add_finalizer(shop):
         shop.kube.merge_patch(PVC, {"metadata": {"finalizers": [*has, FINALIZER]}})
 
 
+@pytest.mark.sweep
 def test_a_controller_that_is_always_first_does_not_get_the_name(shop):
     own = {
         "labels": {"backup": "nightly", "topology.kubernetes.io/zone": "a"},
@@ -110,6 +113,7 @@ def test_a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
     _is_refused(shop, FINALIZER)
 
 
+@pytest.mark.sweep
 def test_a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(shop):
     shop.site.on_reconciliation = lambda key: (
         any(it["status"].get("phase") == "Transferring" for it in shop.restores()) and _add_finalizer(shop)
@@ -156,11 +160,13 @@ def test_a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
     shop.has("second")
 
 
+@pytest.mark.sweep
 def test_nothing_is_deleted_without_the_guard(shop):
     shop.kube.has_guard = False
     _is_refused(shop, "cinderbank-swap-guard")
 
 
+@pytest.mark.sweep
 def test_a_rollback_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     plane, bind = shop.site.plane, shop.site.plane._bind
     plane._bind = lambda path, pvc: pvc["spec"].get("volumeName", "").startswith("restored-") or bind(path, pvc)
@@ -176,6 +182,7 @@ def test_a_rollback_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
     assert "db-0" in plane.mounted and set(shop.site.cloud.volumes) == volumes
 
 
+@pytest.mark.sweep
 def test_the_command_tells_that_a_pod_does_not_start_and_its_repetition_replaces_nothing(shop):
     plane, run = shop.site.plane, shop.site.plane._run
     plane._run = lambda path, pod: is_deleting(pod) and run(path, pod)

@@ -42,6 +42,7 @@ def _kill_at_every_request(shop, words, check):
             return
 
 
+@pytest.mark.sweep
 def test_a_rollback_whose_member_is_deleted_early_fails_within_a_day_and_keeps_nothing(shop):
     def state():
         return set(shop.site.cloud.volumes), [shop.team.reclaim_policy(each) for each in shop.disks]
@@ -62,6 +63,7 @@ def test_a_rollback_whose_member_is_deleted_early_fails_within_a_day_and_keeps_n
     assert state() == before
 
 
+@pytest.mark.sweep
 def test_a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     assert "NothingToUndo" in shop.runs(UNDO, 64)
     shop.runs(REPLACE)
@@ -83,6 +85,7 @@ def test_a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.has("live")
 
 
+@pytest.mark.sweep
 def test_a_run_that_lacks_a_pvc_is_skipped_also_without_objects(shop):
     wal = shop.disks[1].volume.id
     shop.write("third")
@@ -100,6 +103,7 @@ def test_a_run_that_lacks_a_pvc_is_skipped_also_without_objects(shop):
     shop.has("first")
 
 
+@pytest.mark.sweep
 def test_backups_of_one_command_are_one_run(shop):
     shop.runs("backup --pvc data-db-0 --tag why=alone --wait --set hooks=[]")
     shop.runs("backup --pvc wal --tag why=alone --wait --set hooks=[]")
@@ -126,6 +130,7 @@ def test_a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop)
     assert len(shop.restores()) == 1
 
 
+@pytest.mark.sweep
 def test_a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.fail_jobs(lambda request: request.backup_id == shop.disks[1].backups[-1].id)
     shop.runs(REPLACE, 1)
@@ -139,6 +144,7 @@ def test_a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.has("live")
 
 
+@pytest.mark.sweep
 def test_an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     shop.kill_with_one_member(REPLACE)
     assert "cinderbank cancel" in shop.runs(f"{REPLACE} --as-of 1d", 64)
@@ -153,6 +159,7 @@ def test_an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     assert shop.phases() == ["Canceled", "Completed", "Completed"] and shop.restarts() == 1
 
 
+@pytest.mark.sweep
 def test_a_result_that_nobody_saw_is_news_for_an_hour(shop):
     def after(seconds):
         shop.site.run(seconds, may_doze=True)
@@ -207,6 +214,7 @@ def test_a_reservation_is_killed_at_every_request(shop):
     _kill_at_every_request(shop, RESERVE, check)
 
 
+@pytest.mark.sweep
 def test_a_lost_cluster_gets_the_last_volume_of_each_pvc(shop):
     shop.runs(f"{REPLACE} --as-of 1d")
     shop.write("third")
@@ -267,6 +275,7 @@ def test_an_empty_volume_does_not_count_as_restored(shop):
     assert "ClaimHasOtherVolume" in shop.runs("restore --pvc wal --to-pvc new --reserve --yes", 1)
 
 
+@pytest.mark.sweep
 def test_each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
     assert mentions(shop.runs("restore --all-pvcs -n spare --yes", 64), "spare", "PVCs", "team")

@@ -37,6 +37,7 @@ def _is_backed_up(site, consistent):
         assert (each["status"]["phase"], AnyKind(each).holds("Consistent")) == ("Completed", consistent), each["status"]
 
 
+@pytest.mark.sweep
 def test_a_manual_backup_does_not_leave_out_the_hooks_unasked(sites):
     backup = "backup --context a -n team --wait"
     before = len(sites.a.all("VolumeBackup"))
@@ -66,6 +67,7 @@ def test_the_run_after_a_rollback_needs_no_pod_of_a_stopped_application(sites):
     assert {each["status"]["phase"] for each in _last_run(a)} == {"Failed"}, "any other run still needs its hooks"
 
 
+@pytest.mark.sweep
 def test_the_repeat_of_a_failed_rollback_does_not_return_the_discarded_data(sites):
     a = sites.a
     store, damaged = a.stores["backups"], _last_run(a)[0]["status"]["backupID"]

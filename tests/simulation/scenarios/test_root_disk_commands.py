@@ -54,6 +54,7 @@ def test_schedule_includes_root_disks_only_in_a_new_policy(site):
     assert "add --server" in _cli(site, "schedule web-data --root-disk", 64)
 
 
+@pytest.mark.sweep
 def test_a_root_disk_is_listed_repeated_and_deleted(site):
     root = _run(site)["web-root"]
     assert "backup/" not in _cli(site, "get --problems") and site.web in _cli(site, f"describe backup/{root['name']}")

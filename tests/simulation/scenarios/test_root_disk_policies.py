@@ -48,6 +48,7 @@ def _status(site):
     return site.get(POLICY, "team", "all")["status"]
 
 
+@pytest.mark.sweep
 def test_the_root_disk_of_a_new_server_builds_on_one_from_the_same_image(site):
     servers = site.cloud.servers
     servers[site.web] = replace(servers[site.web], image_id="debian")
@@ -91,6 +92,7 @@ def test_a_policy_with_an_ephemeral_disk_runs_but_is_not_ready(site):
     assert AnyKind(site.get(POLICY, "team", "all")).holds("Ready")
 
 
+@pytest.mark.sweep
 def test_root_disks_are_backed_up_drilled_pruned_and_restored(site):
     first = _run(site, drill={}, retention={"keepLast": 1})
     site.cloud.root_disks[site.web].content = "web system, updated"
@@ -165,6 +167,7 @@ def test_only_nova_can_say_that_a_root_disk_is_gone(site):
     assert not is_kept_after_hours()
 
 
+@pytest.mark.sweep
 def test_servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
     site.edit(POLICY, "team", "all", selector={"servers": {"ids": [site.web]}})
     site.cloud.unreachable_servers = (site.web,)
@@ -214,6 +217,7 @@ def test_a_server_of_a_cell_that_is_down_still_has_its_volumes_selected_by_name(
     assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
 
 
+@pytest.mark.sweep
 def test_a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
     cloud = site.cloud
     cloud.volume_types.insert(0, "luks")

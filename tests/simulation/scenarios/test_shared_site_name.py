@@ -5,6 +5,8 @@ import os
 import random
 from pathlib import Path
 
+import pytest
+
 from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.errors import Unavailable
@@ -69,6 +71,7 @@ def _hold_all(scene):
         scene.change("VolumeBackup", raw["metadata"]["name"], hold=True)
 
 
+@pytest.mark.sweep
 def test_a_copy_deletes_only_its_own(scene, **options):
     before = _begin(scene, **options)
     copy = _copy_of(scene)
@@ -100,6 +103,7 @@ def test_a_copy_deletes_none_of_an_earlier_release(scene):
     test_a_copy_deletes_only_its_own(scene, records_owner=False)
 
 
+@pytest.mark.sweep
 def test_backups_without_an_owner_expire_once_the_copy_is_gone(scene):
     before = _begin(scene, records_owner=False)
     _copy_of(scene)
@@ -111,6 +115,7 @@ def test_backups_without_an_owner_expire_once_the_copy_is_gone(scene):
     assert not before & scene.stored()
 
 
+@pytest.mark.sweep
 def test_a_cluster_restored_with_status_takes_over(scene):
     before = _begin(scene)
     _hold_all(scene)
@@ -129,6 +134,7 @@ def test_a_cluster_restored_with_status_takes_over(scene):
     assert done.code == 0 and scene.stored() == {held["status"]["backupID"]}, done.text
 
 
+@pytest.mark.sweep
 def test_staging_from_git_adopts_nothing(scene):
     before = _begin(scene)
     scene.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"}, suspend=True)
@@ -157,6 +163,7 @@ def test_staging_from_git_adopts_nothing(scene):
     assert scene.stored() == {scene.backup("manual").status.backup_id}
 
 
+@pytest.mark.sweep
 def test_a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
     broken = min(_begin(scene))
     scene.change("VolumeBackupPolicy", "nightly", retention={"keepLast": 2})

@@ -74,6 +74,7 @@ def _fail_one(site):
     site.transfers.failure_of = lambda request: failure if request.target.volume_id == wal else None
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_a_failover_applies_what_is_missing_forwards_and_backwards(shop, site):
     ids, first = [*site.cloud.volumes], max(each.at for each in shop.team.complete_sets("db")[-1])
@@ -98,6 +99,7 @@ def test_a_practice_restore_and_one_of_another_type_leave_it_alone(shop):
     assert site.standby.holds("Synced") and len(site.cloud.volumes) == 4
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_a_foreign_write_is_repaired_and_it_is_not_ready_until_then(shop, site):
     volume = site.volumes()[0]
@@ -119,6 +121,7 @@ def test_a_write_that_bypasses_cinder_is_found_by_the_stamp(shop):
     assert site.fail_over() == _data("second")
 
 
+@pytest.mark.sweep
 def test_an_attachment_while_the_operator_is_down_is_not_taken_for_ours(shop):
     site = _ready(shop)
     _back_up(shop)
@@ -165,6 +168,7 @@ def test_a_volume_in_use_is_not_taken(shop):
     assert volume.content == "written by a stranger" and len(site.cloud.volumes) == 3
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
     _half_updated(shop, site)
@@ -174,6 +178,7 @@ def test_without_the_bank_a_half_updated_run_gives_the_run_before(shop, site):
     assert site.fail_over(AS_IS) == _data("second")
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_a_handover_that_loses_the_bank_can_be_canceled_and_taken_as_it_is(shop, site):
     _change(site, interval="24h")
@@ -212,6 +217,7 @@ def test_an_incomplete_run_and_a_single_backup_are_skipped(shop):
     _synced(site, "fourth")
 
 
+@pytest.mark.sweep
 @_with_each_transport
 def test_it_follows_an_extension_a_rollback_and_an_expired_base(shop, site):
     ids, volume = [*site.cloud.volumes], shop.disks[0].volume

@@ -63,6 +63,7 @@ def _as_in_version_0_4(site):
     site.kube.apply(f"{STANDBY}/status", raw, "")
 
 
+@pytest.mark.sweep
 def test_a_run_that_the_bank_has_lost_survives_a_failover(shop):
     site = _ready(shop)
 
@@ -191,6 +192,7 @@ def test_damage_that_no_check_has_found_protects_the_run(shop):
     assert _contents(site) == _data("second")
 
 
+@pytest.mark.sweep
 def test_a_half_updated_standby_keeps_all_that_the_bank_has_lost(shop):
     site = _ready(shop)
     _half_updated(shop, site)
@@ -215,6 +217,7 @@ def test_a_recreated_standby_does_not_adopt_volumes_that_are_ahead(shop):
     assert _contents(site) == _data("first") and [each.content for each in volumes] == _data("second")
 
 
+@pytest.mark.sweep
 def test_recreated_pvcs_are_followed_only_after_a_confirmation(shop):
     site = _ready(shop)
 
@@ -276,6 +279,7 @@ def test_a_snapshot_stays_until_the_volume_is_taken(shop):
     _gives(site, "first", _as_of_first(shop))
 
 
+@pytest.mark.sweep
 def test_a_clone_is_taken_whenever_cinder_saves_it_again(shop):
     site = _ready(shop, "Ceph")
     _half_updated(shop, site)
@@ -287,6 +291,7 @@ def test_a_clone_is_taken_whenever_cinder_saves_it_again(shop):
         in_fork(partial(_gives, site, "second", AS_IS))
 
 
+@pytest.mark.sweep
 def test_after_a_driver_restart_the_data_can_be_taken_without_the_bank(shop):
     site = _ready(shop)
 
@@ -309,6 +314,7 @@ def test_after_a_driver_restart_the_data_can_be_taken_without_the_bank(shop):
     check()
 
 
+@pytest.mark.sweep
 def test_a_volume_is_never_extended_while_it_has_a_snapshot(shop):
     site = _ready(shop)
     size_gib = shop.disks[0].volume.size_gib + 1
@@ -354,6 +360,7 @@ def test_killed_at_every_step_of_an_extension_that_loses_the_bank(shop):
     _killed_in_update(shop, site, then)
 
 
+@pytest.mark.sweep
 def test_two_days_behind_it_names_the_volume_that_the_runs_lack(shop):
     site = _ready(shop)
     shop.fail_jobs(lambda request: getattr(request, "source", None) and request.source.id == shop.disks[1].volume.id)

@@ -61,6 +61,7 @@ def _with_a_plain_bank(site):
     assert len(_backups(site)) == 1
 
 
+@pytest.mark.sweep
 def test_no_policy_runs_until_the_namespace_is_resumed(site):
     site.edit(PARENT, "", policy={"rpo": "3h", "schedule": "0 */2 * * *"})
     _add_own_bank(site)

@@ -175,6 +175,7 @@ def _replace_workload(site, gc=None, body=None):
     site.before = site.inventory()
 
 
+@pytest.mark.sweep
 def test_a_fifo_that_is_left_out_fails_the_command_until_it_is_accepted(site):
     mount_files = site._mount
 

@@ -58,6 +58,7 @@ def _run(site, options=""):
     return [each for each in _completed(site) if each["metadata"]["name"] not in before]
 
 
+@pytest.mark.sweep
 def test_one_command_backs_up_the_project_and_the_check_confirms_it(site):
     assert "clouds.yaml" in _cli(site, "get volumes --max-age 1d", 64)
     with _cloud_for_the_cli(site):
@@ -80,6 +81,7 @@ def test_one_command_backs_up_the_project_and_the_check_confirms_it(site):
         assert "Problem: bank/main" in _cli(site, "get volumes --max-age 1d", 1)
 
 
+@pytest.mark.sweep
 def test_a_policy_excludes_servers_and_volumes(site):
     _cli(site, "schedule --all-volumes --cron @yearly")
     assert _names(_run(site, f"{PROJECT} --exclude dns --exclude scr*")) == ["spare", "web-data", "web-root"]
@@ -120,6 +122,7 @@ def test_retention_keeps_whole_sets_and_single_volumes(site):
             assert each["status"]["backupID"] in plan, plan
 
 
+@pytest.mark.sweep
 def test_servers_and_projects_do_not_leave_out_hooks_unasked(site):
     hook = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": "lock"}
     credentials = {"secretName": "openstack", "cloudName": "openstack"}

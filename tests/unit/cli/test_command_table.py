@@ -88,6 +88,7 @@ def test_prune_loads_no_cluster_client_and_builds_no_model_before_it_uses_one():
     assert "VolumeBackupPolicySpec" not in built
 
 
+@pytest.mark.sweep
 def test_every_fault_of_a_key_is_a_refusal_of_the_bank():
     reasons = {each for each in reasons_in_code() if each.startswith("BankKey")}
     assert {exit_code(InvalidSpec("", reason=each)) for each in reasons} == {66}

@@ -174,6 +174,7 @@ def test_a_server_in_a_cell_that_is_down_is_named_if_it_may_be_meant(nova, run):
         assert db["id"] not in run(f"backup --server {words} --root-disk --dry-run").err
 
 
+@pytest.mark.sweep
 def test_the_others_are_backed_up_while_a_cell_is_down(nova):
     nova.add("dns", 0)
     db = nova.add("db")

@@ -37,6 +37,7 @@ def hang(cloud, count):
     return sick
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("loses_snapshot", [False, True])
 def test_a_new_backup_follows_an_old_interrupted_one(cloud, s3, loses_snapshot):
     cloud.answers_with_data = False
@@ -63,6 +64,7 @@ def test_a_busy_volume_is_skipped_and_named(cloud, s3):
     assert f"volume {slow} is skipped" in err
 
 
+@pytest.mark.sweep
 def test_stuck_clean_ups_give_way_and_are_left_to_a_later_command(cloud, s3):
     sick = hang(cloud, 4)
     code, _, err = ended(ALL, hurry(300, hours=12))
@@ -77,6 +79,7 @@ def test_stuck_clean_ups_give_way_and_are_left_to_a_later_command(cloud, s3):
     assert (code, set(backed_up(s3)), len(cloud.things["snapshots"])) == (0, {VOLUME, sick[0]}, 1), err
 
 
+@pytest.mark.sweep
 def test_stuck_snapshots_leave_quota_for_the_healthy_volume(cloud, s3):
     [sick], answer_to = hang(cloud, 1), cloud.answer_to
 
@@ -135,6 +138,7 @@ def day(words, home, program):
     return subprocess.run(words, env=variables, stdin=subprocess.DEVNULL, check=False).returncode
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("documented", [cron_line, systemd_service])
 def test_the_documented_job_reports_a_day_without_a_backup(cloud, s3, tmp_path, documented):
     (tmp_path / "clouds.yaml").unlink()

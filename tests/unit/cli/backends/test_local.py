@@ -24,6 +24,7 @@ def temporaries(cloud, s3, folder):
     return [*in_cloud, *(key for key in s3.store.objects if "/intents/" in key), *folder.rglob("run.json")]
 
 
+@pytest.mark.sweep
 def test_two_backups_and_two_restores(run, cloud, s3, tmp_path):
     first, second = (status(run("backup v0 -o json")) for _ in range(2))
     assert (second["baseBackupID"], second["progress"]["bytesStored"]) == (first["backupID"], 0)
@@ -42,6 +43,7 @@ def test_two_backups_and_two_restores(run, cloud, s3, tmp_path):
     run("bank check --level full")
 
 
+@pytest.mark.sweep
 def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(run, cloud, s3, tmp_path):
     def interrupted():
         return re.findall(r"To [a-z ]+: cinderbank (.*)", run("backup v0 --timeout 1s", 75).err)
@@ -76,6 +78,7 @@ def test_wrong_arguments_reach_neither_cloud_nor_bank(run, cloud, s3, words):
     assert (cloud.requests, s3.requests) == ([], [])
 
 
+@pytest.mark.sweep
 def test_a_restore_of_a_server_prints_the_command_that_creates_it(run, cloud):
     server = {"id": str(uuid.uuid4()), "name": "db", "setID": "night", "volumes": [{"volumeID": VOLUME, "boot": True}]}
     run(f"backup v0 --set 'server={json.dumps(server)}'")
@@ -108,6 +111,7 @@ def test_a_volume_may_have_the_name_of_a_verb(run, cloud):
     assert status(run("backup logs -o json"))["phase"] == "Completed"
 
 
+@pytest.mark.sweep
 def test_all_volumes_are_planned_backed_up_and_listed(run, cloud, s3):
     hostile = "$(reboot) \x1b[2J"
     twins = [cloud._add("volumes", {"name": hostile})["id"] for _ in range(2)]
@@ -178,6 +182,7 @@ def test_the_first_key_of_a_used_bank_says_what_follows(run, s3):
     assert "they stay unencrypted" in run("bank key add a.key").err
 
 
+@pytest.mark.sweep
 def test_a_restore_fails_for_an_image_property_that_cinder_rejects(run, cloud):
     [source] = cloud.things["volumes"].values()
     source["volume_image_metadata"] = {"owner@team": "me"}
@@ -189,6 +194,7 @@ def test_a_restore_fails_for_an_image_property_that_cinder_rejects(run, cloud):
     run("restore v0 --name other --yes --allow-incomplete")
 
 
+@pytest.mark.sweep
 def test_a_backup_fails_for_an_image_property_that_is_too_long(run, cloud):
     [source] = cloud.things["volumes"].values()
     source["volume_image_metadata"] = {"license": "x" * 5000}

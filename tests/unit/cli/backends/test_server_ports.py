@@ -61,6 +61,7 @@ def test_the_disks_are_backed_up_without_neutron(nova, shop):
     command(f"{RESTORE} --allow-incomplete")
 
 
+@pytest.mark.sweep
 def test_a_project_is_not_restored_until_its_ports_have_groups(nova, shop):
     nova.rule = lambda request: Answer(503) if request.path.startswith("/network") else None
     command(BACK_UP)
@@ -93,6 +94,7 @@ def test_the_backup_of_a_volume_also_warns_without_neutron(nova, shop):
     assert len(re.findall("Warning: .*shop.*security groups", command("backup shop-0 --bank ./bank")[1])) == 1
 
 
+@pytest.mark.sweep
 def test_names_keep_their_spaces_and_are_not_taken_for_advice(nova):
     name = "東京\u3000a\u00a0b `cinderbank bank list` of the operator"
     nova.neutron.add_network(name)
@@ -126,6 +128,7 @@ def test_version_0_5_0_and_this_one_restore_the_servers_of_each_other(nova, shop
     assert newest_wiring(nova) == [("wan", []), ("lan", [])]
 
 
+@pytest.mark.sweep
 def test_a_shared_network_is_not_replaced_by_the_projects_own_of_that_name(nova):
     shared = nova.neutron.add_network("net", project_id="another")
     nova.neutron.add_network("net")

@@ -148,6 +148,7 @@ def test_a_wrong_name_creates_no_bank(nova):
     assert os.listdir("bank") == []
 
 
+@pytest.mark.sweep
 def test_a_server_is_backed_up_and_created_again(nova):
     nova.add("web")
     out, err = command(ALL)

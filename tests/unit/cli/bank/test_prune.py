@@ -116,6 +116,7 @@ def test_the_last_complete_set_of_a_server_stays(back_up_on, prune):
     assert left == ids[2:] and "WholeServer" in said.out
 
 
+@pytest.mark.sweep
 def test_the_requests_for_each_deletion_do_not_grow_with_the_bank(back_up_on, prune, s3):
     requests = {}
     for volume_id, count in ((VOLUME, 15), (OTHER, 60)):

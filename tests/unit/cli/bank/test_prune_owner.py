@@ -90,6 +90,7 @@ def terminal():
         yield stream
 
 
+@pytest.mark.sweep
 def test_backups_from_a_terminal_displace_no_scheduled_one(run, s3, terminal):
     def back_up(days_ago):
         with time_machine.travel(time.time() - days_ago * 24 * 3600):
@@ -139,6 +140,7 @@ def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_a
     assert {ours, gone, next_door, unknown} - prune_refusals(backups, pruner).keys() == {ours, gone}
 
 
+@pytest.mark.sweep
 def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):
     for day in (4, 3):
         newest = made(range(day * 24, day * 24 - 24, -1), tags=OURS)[-1]

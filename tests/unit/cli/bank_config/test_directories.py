@@ -256,6 +256,7 @@ def test_a_job_gets_the_absolute_path(command, tmp_path):
     assert Job.model_validate_json(job.model_dump_json()).access.bank.location == Directory(f"{tmp_path}/source")
 
 
+@pytest.mark.sweep
 def test_backup_and_restore(cloud, command, tmp_path):
     cloud.answers_with_data = False
     [wait] = re.findall(r"To continue: cinderbank (.*)", command("backup v0 --bank ./backups --timeout 1s", 75))

@@ -140,6 +140,7 @@ def init(cloud, s3, kube, capsys):
     return init
 
 
+@pytest.mark.sweep
 def test_init_stores_a_token_with_its_keys_and_removes_it_with_them(init, s3, kube):
     def token():
         return b64decode(kube.objects[SECRET]["data"].get("session-token", "")).decode()

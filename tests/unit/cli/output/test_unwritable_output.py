@@ -306,6 +306,7 @@ def test_the_interpreter_keeps_the_exit_code(tmp_path, redirection, code, unbuff
     assert ("its output is lost" in done.stderr) == bool(code) and "Exception" not in done.stderr
 
 
+@pytest.mark.sweep
 def test_a_slow_reader_of_a_non_blocking_pipe_gets_everything(world):
     assert ended("crds", lambda: os.set_blocking(1, False)) == ended("crds")
 
@@ -324,6 +325,7 @@ def terminal():
     os.close(theirs)
 
 
+@pytest.mark.sweep
 def test_a_backup_outlives_its_terminal(world, terminal):
     user, use = terminal
     has_hung_up = threading.Event()

@@ -80,6 +80,7 @@ def busy_runs_with_few_files(path):
         return [run.is_busy for run in folder.all()]
 
 
+@pytest.mark.sweep
 def test_a_command_takes_more_runs_than_it_may_open_files_at_first(tmp_path):
     """In a new process, like a command: this one has the open files of other tests."""
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:

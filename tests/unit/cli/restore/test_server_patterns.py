@@ -114,6 +114,7 @@ def project(nova):
     return nova
 
 
+@pytest.mark.sweep
 def test_a_project_comes_back_under_other_names_and_only_once(project):
     listed = {each["name"]: each["server"] for each in command("bank list")["backups"]}
     assert listed == {"web-root": "web", "db-0": "db", "v0": None}
@@ -324,6 +325,7 @@ def test_the_lost_volume_of_an_existing_server_is_restored_once(nova):
         assert contents(nova)["volumes"] == ["v0", "web-0", "web-1"]
 
 
+@pytest.mark.sweep
 def test_a_mistyped_map_is_reported(project):
     lose(project)
     typos = "--map-flavor Small=a --map-network Lan=a --map-security-group Ssh=a"
@@ -336,6 +338,7 @@ def test_a_mistyped_map_is_reported(project):
     assert code == 0 and re.findall(r"no effect for '(\w+)'", err) == ["Small", "Lan", "Ssh"]
 
 
+@pytest.mark.sweep
 def test_an_image_replaces_the_boot_disk_only_of_a_named_server(project):
     project.add("app")
     back_up(1, "--server app --no-root-disk")
@@ -346,6 +349,7 @@ def test_an_image_replaces_the_boot_disk_only_of_a_named_server(project):
     assert "without --image" in plan["problems"][0]["message"]
 
 
+@pytest.mark.sweep
 def test_a_repeat_names_the_backup_of_a_volume_that_a_restored_server_has_lost(nova):
     nova.add("db", 2, image="")
     back_up(2, "--server db")
@@ -356,6 +360,7 @@ def test_a_repeat_names_the_backup_of_a_volume_that_a_restored_server_has_lost(n
     assert f"from {lost['metadata']['cinderbank.io/restored-backup-id']};" in row["message"]
 
 
+@pytest.mark.sweep
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
     monkeypatch.setattr("cinderbank.client.catalog.bank_source.MAX_SERVER_MANIFESTS", 1)
     monkeypatch.setattr("cinderbank.client.catalog.from_bank.SAMPLES_PER_VOLUME", 1)
